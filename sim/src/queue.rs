@@ -36,6 +36,8 @@ const WIDE: u64 = 32;
 /// All slots are opened when at most this number of events is queued, until there are `MANY`.
 const SPARSE: usize = 128;
 const MANY: usize = 384;
+/// Most events are due before this number of others: their place is searched from the end.
+const SOON: usize = 10;
 /// The last near slot there is.
 const LAST: u64 = u64::MAX >> GRAIN;
 /// Slots keep at most so many places when they are emptied.
@@ -225,7 +227,7 @@ impl<T> Queue<T> {
     }
 
     /// Adds an item. A time before the last popped one would be popped next.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn push(&mut self, time: Instant, item: T) -> Handle {
         let sequence = match self.ties {
             None => self.sequence,
@@ -236,70 +238,74 @@ impl<T> Queue<T> {
 
     /// Adds an item that keeps its place among others of the same time pushed this way, whatever
     /// is scrambled.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn push_in_order(&mut self, time: Instant, item: T) -> Handle {
         self.push_at(time, self.sequence, item)
     }
 
     /// Adds an item that is parked from the start.
     pub(crate) fn park(&mut self, item: T) -> Handle {
-        let handle = self.fill(0, item);
+        let handle = self.vacant(0);
         self.cells[handle.cell()].wheel = PARKED;
-        handle
+        self.fill(handle, item)
     }
 
     #[inline(always)]
     fn push_at(&mut self, time: Instant, sequence: u64, item: T) -> Handle {
+        let handle = self.enqueue(time, sequence);
+        self.fill(handle, item)
+    }
+
+    /// Queues a cell for an item. The item comes last, so that it is moved only once.
+    #[inline(never)]
+    fn enqueue(&mut self, time: Instant, sequence: u64) -> Handle {
         assert!(self.sequence < SEQ_MASK, "a run has at most 2^40 events");
         self.sequence += 1;
         self.queued += 1;
         let rank = (u128::from(time.0) << 64) | u128::from(sequence << SLOT_BITS);
-        let handle = self.fill(rank, item);
+        let handle = self.vacant(rank);
         self.place(rank | handle.cell() as u128);
         handle
     }
 
-    /// Puts an item into a free cell.
     #[inline(always)]
-    fn fill(&mut self, rank: u128, item: T) -> Handle {
-        let handle = self.fill_cell(rank, item);
-        if let Some(causes) = &mut self.causes {
-            causes.note(handle.cell());
-        }
+    fn fill(&mut self, handle: Handle, item: T) -> Handle {
+        // A free cell has no item: there is nothing to drop.
+        mem::forget(self.cells[handle.cell()].item.replace(item));
         handle
     }
 
+    /// Takes a free cell.
     #[inline(always)]
-    fn fill_cell(&mut self, rank: u128, item: T) -> Handle {
-        if self.free != NIL {
-            let slot = self.free;
-            let cell = &mut self.cells[slot as usize];
-            self.free = cell.index;
-            cell.key = rank | u128::from(slot);
-            cell.item = Some(item);
-            Handle((cell.generation << SLOT_BITS) | u64::from(slot))
-        } else {
-            let slot = self.cells.len() as u32;
-            assert!(u64::from(slot) < SLOT_MASK, "at most 2^24 events at a time");
-            let key = rank | u128::from(slot);
-            self.cells.push(Cell { key, generation: 0, index: 0, wheel: 0, item: Some(item) });
-            Handle(u64::from(slot))
+    fn vacant(&mut self, rank: u128) -> Handle {
+        if self.free == NIL {
+            self.grow();
         }
+        let slot = self.free;
+        let cell = &mut self.cells[slot as usize];
+        self.free = cell.index;
+        cell.key = rank | u128::from(slot);
+        if let Some(causes) = &mut self.causes {
+            causes.note(slot as usize);
+        }
+        Handle((cell.generation << SLOT_BITS) | u64::from(slot))
+    }
+
+    #[cold]
+    fn grow(&mut self) {
+        self.free = self.cells.len() as u32;
+        assert!(u64::from(self.free) < SLOT_MASK, "at most 2^24 events at a time");
+        self.cells.push(Cell { key: 0, generation: 0, index: NIL, wheel: FREE, item: None });
     }
 
     /// Puts a key where its time belongs, and notes where in its cell.
-    #[inline]
+    #[inline(always)]
     fn place(&mut self, key: u128) {
         let slot = time_of(key) >> GRAIN;
         let cell = &mut self.cells[slot_of(key)];
         if slot <= self.cur {
             cell.wheel = 0;
-            // Times alone are compared faster than whole keys, and few are equal.
-            let mut at = self.open.partition_point(|&k| time_of(k) > time_of(key));
-            while self.open.get(at).is_some_and(|&k| k > key) {
-                at += 1;
-            }
-            self.open.insert(at, key);
+            self.open_key(key);
             if self.open.len() > MANY {
                 self.close_later();
             }
@@ -315,6 +321,30 @@ impl<T> Queue<T> {
         }
     }
 
+    /// Sorts a key in among the open ones.
+    #[inline(always)]
+    fn open_key(&mut self, key: u128) {
+        let open = &mut self.open;
+        if let Some(later) = open.len().checked_sub(SOON)
+            && open[later] < key
+        {
+            // Times alone are compared faster than whole keys, and few are equal.
+            let mut at = open[..later].partition_point(|&k| time_of(k) > time_of(key));
+            while open[at] > key {
+                at += 1;
+            }
+            return open.insert(at, key);
+        }
+        let mut at = open.len();
+        open.push(key);
+        while at > 0 && open[at - 1] < key {
+            open[at] = open[at - 1];
+            at -= 1;
+        }
+        open[at] = key;
+    }
+
+    #[inline(never)]
     fn place_far(&mut self, key: u128) {
         for w in 0..WHEELS {
             let shift = far_shift(w);
@@ -335,7 +365,7 @@ impl<T> Queue<T> {
     }
 
     /// The next item not later than `limit`, which stays parked under the handle.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn pop(&mut self, limit: Instant) -> Option<(Instant, Handle)> {
         if self.open.is_empty() && !self.turn(limit.0 >> GRAIN) {
             return None;
@@ -353,6 +383,7 @@ impl<T> Queue<T> {
     }
 
     /// Fills the empty open slot with the next events that start at or before near slot `limit`.
+    #[inline(never)]
     fn turn(&mut self, limit: u64) -> bool {
         if self.queued <= SPARSE {
             self.open_all();
@@ -509,7 +540,8 @@ impl<T> Queue<T> {
         self.release(slot)
     }
 
-    /// Takes the part of a parked item that matters, and forgets the rest: one move instead of two.
+    /// Takes the part of a parked item that matters, and forgets the rest, which must own
+    /// nothing: one move instead of two.
     ///
     /// # Panics
     /// If the handle is stale.
@@ -523,7 +555,7 @@ impl<T> Queue<T> {
         cell.index = self.free;
         self.free = slot as u32;
         let part = part(cell.item.as_mut().expect("a parked cell has an item"));
-        cell.item = None;
+        mem::forget(cell.item.take());
         part
     }
 

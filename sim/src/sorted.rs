@@ -7,6 +7,7 @@
 //! input.
 
 use alloc::vec::Vec;
+use core::cmp::Ordering;
 
 #[cfg(test)]
 mod tests;
@@ -86,10 +87,11 @@ impl<K, V> SortedMap<K, V> {
 impl<K: Ord, V> SortedMap<K, V> {
     /// Where a key is, or where it belongs.
     fn find(&self, key: &K) -> Result<usize, usize> {
-        // Most keys are inserted in ascending order.
-        match self.entries.last() {
-            Some((last, _)) if last >= key => {}
-            _ => return Err(self.entries.len()),
+        // Most keys are inserted in ascending order, and the last one is looked for most often.
+        match self.entries.last().map(|(last, _)| last.cmp(key)) {
+            Some(Ordering::Greater) => {}
+            Some(Ordering::Equal) => return Ok(self.entries.len() - 1),
+            Some(Ordering::Less) | None => return Err(self.entries.len()),
         }
         // In a map that grows with a run, most are looked for soon after.
         let newest = self.entries.len().saturating_sub(NEWEST);

@@ -79,7 +79,7 @@ pub(crate) fn kind<M>(event: &Event<M>) -> u64 {
 }
 
 /// Mixes an event's contents in.
-#[inline]
+#[inline(always)]
 pub(crate) fn contents<M: Message>(event: &Event<M>, mixer: &mut Mixer) {
     match event {
         Event::Start => {}
@@ -122,6 +122,7 @@ pub(crate) fn contents<M: Message>(event: &Event<M>, mixer: &mut Mixer) {
     }
 }
 
+#[inline(never)]
 fn disk_result(result: &Result<DiskReply, DiskError>, mixer: &mut Mixer) {
     match result {
         Ok(DiskReply::Done) => mixer.word(1),

@@ -146,11 +146,10 @@ impl Replica {
 
     fn with_raft<T>(&mut self, f: impl FnOnce(&mut Raft, &mut Vec<RaftOutput>) -> T) -> Option<T> {
         let raft = self.raft.as_mut()?;
-        let mut out = Vec::new();
+        // Neither conversion allocates.
+        let mut out = Vec::from(core::mem::take(&mut self.outputs));
         let result = f(raft, &mut out);
-        if !out.is_empty() {
-            self.outputs.extend(out);
-        }
+        self.outputs = out.into();
         Some(result)
     }
 

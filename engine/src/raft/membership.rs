@@ -70,7 +70,12 @@ impl Membership {
         need: fn(usize) -> usize,
     ) -> Option<T> {
         let reached = |voters: &[ReplicaId]| {
-            let mut values: Vec<T> = voters.iter().map(|id| of(*id)).collect();
+            let values = match voters {
+                [] => return None,
+                // The usual number needs no memory from the heap.
+                [a, b, c] => &mut [of(*a), of(*b), of(*c)][..],
+                _ => &mut voters.iter().map(|id| of(*id)).collect::<Vec<T>>()[..],
+            };
             values.sort_unstable_by(|a, b| b.cmp(a));
             values.get(need(voters.len()).saturating_sub(1)).copied()
         };

@@ -84,8 +84,11 @@ fn build(
             }
             let limit =
                 limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
-            let mut rows = lines.take(limit).map(SmolStr::new);
-            let log = spread(input, seed, text.len() / 32, |_, _| rows.next());
+            let mut rows = lines.take(limit);
+            let log = spread(input, seed, text.len() / 32, |_, _, text| {
+                *text = rows.next()?.into();
+                Some(())
+            });
             if log.is_empty() {
                 let problem = Problem::new("", format!("`{file}` has a header but no row"));
                 return Err(problem.help("it needs at least one row"));
@@ -98,10 +101,11 @@ fn build(
             let mut draw = RandomStream::new(seed, &[fingerprint(b"words")]);
             let mut shifts = Shifts::new(*shift, *vocabulary, seed);
             let mut left = *count;
-            let drawn = |nanos, _| {
+            let drawn = |nanos, _, text: &mut SmolStr| {
                 left = left.checked_sub(1)?;
                 let rank = shifts.shifted(zipf.rank(draw.next_u64()), nanos);
-                Some(words[rank as usize].clone())
+                text.clone_from(&words[rank as usize]);
+                Some(())
             };
             Ok(spread(input, seed, usize::try_from(*count).unwrap_or_default(), drawn))
         }
@@ -113,9 +117,10 @@ fn build(
             };
             let most = limit.unwrap_or(MOST_RECORDS + 1);
             let mut left = most;
-            let made = |_, at| {
+            let made = |_, at, text: &mut SmolStr| {
                 left = left.checked_sub(1)?;
-                make(seed, at).map(SmolStr::from)
+                *text = make(seed, at)?.into();
+                Some(())
             };
             let log = spread(input, seed, 0, made);
             if log.is_empty() || log.len() > MOST_RECORDS {
@@ -153,28 +158,32 @@ pub fn arrival(rate: Rate, i: u64) -> Instant {
     Instant::ZERO + rate.time_for(i + 1)
 }
 
-/// Deals records out to the partitions: texts by the nanosecond of their arrival and their place. A
-/// partition ends when there is no text for it.
+/// Deals records out to the partitions. `next` writes the text of each, given the nanosecond of its
+/// arrival and its place. A partition ends when there is no text for it.
+#[inline(never)]
 fn spread(
     input: &InputSettings,
     seed: u64,
     hint: usize,
-    mut next: impl FnMut(u64, Root) -> Option<SmolStr>,
+    mut next: impl FnMut(u64, Root, &mut SmolStr) -> Option<()>,
 ) -> InputLog {
     let partitions = usize::from(input.partitions).max(1);
     let room = hint.min(1 << 24) / partitions + 1;
     let mut logs: Vec<Vec<Record>> = (0..partitions).map(|_| Vec::with_capacity(room)).collect();
     let mut arrivals = Arrivals::new(input.rate, input.burst, seed);
-    let mut poison = Poison::new(input.poison, seed);
+    let mut poison = input.poison.map(|share| Poison::new(share, seed));
     let mut turns = Turns::new(partitions, &input.shares);
     let until = input.lasting.map_or(u64::MAX, Span::as_nanos);
     while let Some(partition) = turns.next() {
         let nanos = arrivals.next();
         let log = &mut logs[partition];
         let place = Root::new(Partition(partition as u16), log.len() as u64);
-        match next(nanos, place).filter(|_| nanos <= until) {
-            Some(text) => log.push(Record { arrival: Instant(nanos), text: poison.poisoned(text) }),
-            None => turns.end(partition),
+        let record = log.push_mut(Record { arrival: Instant(nanos), text: SmolStr::default() });
+        if next(nanos, place, &mut record.text).is_none() || nanos > until {
+            log.pop();
+            turns.end(partition);
+        } else if let Some(poison) = &mut poison {
+            poison.spoil(&mut record.text);
         }
     }
     let log = match input.repeats {

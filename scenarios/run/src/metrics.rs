@@ -195,10 +195,21 @@ impl Metrics {
             }
             return;
         }
-        for one in all {
-            if let Observation::Executed { root, child: Child::ROOT, .. } = *one {
-                self.read(now, task, root, generation == newest);
-            }
+        let record = |one: &Observation| match *one {
+            Observation::Executed { root, child: Child::ROOT, .. } => Some(root),
+            _ => None,
+        };
+        // Most records follow the one before.
+        let mut rest = all;
+        while let Some((one, after)) = rest.split_first() {
+            rest = after;
+            let Some(first) = record(one) else { continue };
+            let follows = |(nth, one): &(usize, &Observation)| {
+                record(one) == Some(Root(first.0.wrapping_add(*nth as u64 + 1)))
+            };
+            let more = after.iter().enumerate().take_while(follows).count();
+            self.read(now, task, (first, more as u64 + 1), generation == newest);
+            rest = &after[more..];
         }
     }
 
@@ -209,14 +220,14 @@ impl Metrics {
         (!root.is_timer()).then(|| root.offset() * useful::WHOLE / partition.len().max(1))
     }
 
-    /// A source task read a record.
-    #[inline]
-    fn read(&mut self, now: Instant, task: TaskId, root: Root, counts: bool) {
-        self.read += 1;
-        let partition = self.place(task, root);
-        let next = root.offset() + 1;
+    /// A source task read records that follow one another.
+    fn read(&mut self, now: Instant, task: TaskId, (first, records): (Root, u64), counts: bool) {
+        self.read += records;
+        let partition = self.place(task, first);
+        let next = first.offset() + records;
         if let Some(recorder) = &mut self.recorder {
-            recorder.read(now, next > self.furthest[partition]);
+            let furthest = self.furthest[partition];
+            (first.offset()..next).for_each(|offset| recorder.read(now, offset >= furthest));
         }
         if counts {
             // One that failed may be read again after others.
@@ -250,17 +261,20 @@ impl Metrics {
     fn became_visible(&mut self, now: Instant, task: TaskId, roots: &[Root]) {
         let ComponentId(component) = self.topology.component_of(task).id;
         self.published[usize::from(component)] += roots.len() as u64;
-        let calm = now < self.calm_until;
+        let mut slowest = None;
         for root in roots {
             let log = self.log.partitions.get(usize::from(root.partition().0));
             let record = log.and_then(|log| log.records().get(root.offset() as usize));
             let Some(record) = record else { continue };
             let latency = now.since(record.arrival);
             self.latency.add(latency.as_nanos());
-            self.visible.output(now, latency, calm);
+            slowest = slowest.max(Some(latency));
             if let Some(recorder) = &mut self.recorder {
                 recorder.visible(now, latency);
             }
+        }
+        if let Some(latency) = slowest {
+            self.visible.output(now, latency, now < self.calm_until);
         }
     }
 

@@ -50,7 +50,16 @@ impl Turns {
     }
 
     /// The next partition; none if all have ended.
+    #[inline(always)]
     pub(super) fn next(&mut self) -> Option<usize> {
+        if self.equal && self.open == self.all.len() {
+            self.last = if self.last + 1 < self.open { self.last + 1 } else { 0 };
+            return Some(self.last);
+        }
+        self.next_uneven()
+    }
+
+    fn next_uneven(&mut self) -> Option<usize> {
         if self.open == 0 {
             return None;
         }
@@ -113,6 +122,7 @@ impl Arrivals {
     }
 
     /// The arrival of the next record.
+    #[inline(always)]
     pub(super) fn next(&mut self) -> u64 {
         let parts = self.rate.records * self.times;
         self.nanos += self.gap.0;
@@ -128,6 +138,7 @@ impl Arrivals {
     }
 
     /// A burst begins or ends.
+    #[cold]
     fn change(&mut self) {
         let Some(Burst { times, every, lasting }) = self.burst else { return };
         self.turns += 1;
@@ -201,29 +212,27 @@ impl Chosen {
 
 /// Makes records unreadable.
 pub(super) struct Poison {
-    chosen: Option<Chosen>,
+    chosen: Chosen,
     seed: u64,
     records: u64,
 }
 
 impl Poison {
-    pub(super) fn new(share: Option<Between<Share>>, seed: u64) -> Self {
-        let chosen = share.map(|share| Chosen::new(share, seed, "input.poison"));
-        Poison { chosen, seed, records: 0 }
+    pub(super) fn new(share: Between<Share>, seed: u64) -> Self {
+        Poison { chosen: Chosen::new(share, seed, "input.poison"), seed, records: 0 }
     }
 
-    /// The text of the next record, perhaps with one character that is none.
-    pub(super) fn poisoned(&mut self, text: SmolStr) -> SmolStr {
-        let Some(chosen) = &mut self.chosen else { return text };
+    /// Perhaps replaces one character of the next record by one that is none.
+    pub(super) fn spoil(&mut self, text: &mut SmolStr) {
         self.records += 1;
-        if !chosen.next() {
-            return text;
+        if !self.chosen.next() {
+            return;
         }
         let letters = text.chars().count().max(1) as u32;
         let at = Between { min: 0, max: letters - 1 };
         let at = drawn(at, self.seed, "input.poison.at", self.records) as usize;
         let before = text.chars().take(at);
-        before.chain([UNREADABLE]).chain(text.chars().skip(at + 1)).collect()
+        *text = before.chain([UNREADABLE]).chain(text.chars().skip(at + 1)).collect();
     }
 }
 

@@ -25,6 +25,16 @@ pub(crate) enum Chunk {
     Full,
 }
 
+impl Chunk {
+    /// One that is full needs no memory.
+    #[inline(never)]
+    fn shrink(&mut self) {
+        if matches!(self, Chunk::Part(words) if words.iter().rev().all(|word| *word == u64::MAX)) {
+            *self = Chunk::Full;
+        }
+    }
+}
+
 /// Up to this number of offsets are kept one by one: what a timer emits has many child numbers, of
 /// few records each.
 const FEW: usize = 3;
@@ -44,7 +54,7 @@ impl Default for Offsets {
 
 impl Offsets {
     /// Adds an offset. False if it was there before.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn insert(&mut self, offset: u64) -> bool {
         if let Offsets::Many(chunks) = self
             && let Some(chunk) = chunks.get_mut((offset / OFFSETS) as usize)
@@ -53,8 +63,8 @@ impl Offsets {
             let (word, bit) = (&mut words[(offset % OFFSETS / 64) as usize], 1 << (offset % 64));
             let new = *word & bit == 0;
             *word |= bit;
-            if *word == u64::MAX && words.iter().all(|word| *word == u64::MAX) {
-                *chunk = Chunk::Full;
+            if *word == u64::MAX {
+                chunk.shrink();
             }
             return new;
         }

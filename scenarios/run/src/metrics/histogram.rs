@@ -36,21 +36,26 @@ fn top(step: usize) -> u64 {
 }
 
 impl Histogram {
-    #[inline]
+    #[inline(always)]
     pub(crate) fn add(&mut self, value: u64) {
         let at = step(value);
         if at >= self.counts.len() {
-            self.counts.resize(at + 1, 0);
+            self.grow(at + 1);
         }
         self.counts[at] += 1;
         self.total += 1;
         self.max = self.max.max(value);
     }
 
+    #[cold]
+    fn grow(&mut self, steps: usize) {
+        self.counts.resize(steps, 0);
+    }
+
     /// Adds all of another.
     pub(crate) fn merge(&mut self, other: &Histogram) {
         if other.counts.len() > self.counts.len() {
-            self.counts.resize(other.counts.len(), 0);
+            self.grow(other.counts.len());
         }
         for (count, more) in self.counts.iter_mut().zip(&other.counts) {
             *count += more;

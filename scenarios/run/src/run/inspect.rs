@@ -40,10 +40,19 @@ impl Run {
     /// Lets the checkers look at the world.
     pub(super) fn inspect(&mut self) {
         let now = self.world.now();
-        self.note_disturbances(now);
-        if now < self.next_look {
-            return;
+        let since = std::mem::replace(&mut self.disturbed_until, now);
+        let turnover = self.world.turnover();
+        let calm = self.faults.is_empty() && self.down.0 == turnover && self.down.1.is_empty();
+        if !calm || now >= self.next_look {
+            self.note_disturbances(since, now);
         }
+        if now >= self.next_look {
+            self.look(now);
+        }
+    }
+
+    #[inline(never)]
+    fn look(&mut self, now: Instant) {
         let files = self.flawed_files();
         let calm = |node: &NodeId| self.disturbed.get(node).copied().unwrap_or(Instant::ZERO);
         let latest = |nodes: &[NodeId]| nodes.iter().map(calm).max().unwrap_or(Instant::ZERO);
@@ -192,13 +201,9 @@ impl Run {
     }
 
     /// Notes which processes are down, or were struck by a fault since the last time.
-    fn note_disturbances(&mut self, now: Instant) {
-        let since = std::mem::replace(&mut self.disturbed_until, now);
+    #[inline(never)]
+    fn note_disturbances(&mut self, since: Instant, now: Instant) {
         let turnover = self.world.turnover();
-        let calm = self.faults.is_empty() && self.down.0 == turnover && self.down.1.is_empty();
-        if calm && now < self.next_look {
-            return;
-        }
         let keepalive = self.setup.scenario.network.keepalive;
         let is_active = |(planned, state): &(&PlannedFault, &FaultState)| {
             let after = match planned.action.kind() {

@@ -96,6 +96,8 @@ pub(crate) struct TaskHistory {
     pub(crate) attempt: Option<Attempt>,
     /// Executions not yet covered by a completed checkpoint.
     pub(crate) entries: Chunks<Entry>,
+    /// Whether the tree of any execution has ended here.
+    pub(crate) has_ends: bool,
     /// Answers to them.
     pub(crate) answers: Chunks<u64>,
     marks: Vec<Mark>,
@@ -110,6 +112,7 @@ impl Default for TaskHistory {
             node: NodeId::new(0, 0),
             attempt: None,
             entries: Chunks::default(),
+            has_ends: false,
             answers: Chunks::default(),
             marks: Vec::new(),
             parts: Vec::new(),
@@ -232,6 +235,7 @@ impl History {
                 let Some(history) = self.live(task, generation) else { return };
                 if let Some(entry) = history.entries.last_mut().filter(|e| e.root == root) {
                     entry.ended = unused;
+                    history.has_ends = true;
                 }
             }
             Observation::Answered { task, generation, word } => {

@@ -100,17 +100,13 @@ impl Lineage {
             for task in component.tasks() {
                 let Some(of_task) = history.task(task) else { continue };
                 let Some(mark) = of_task.mark(checkpoint) else { continue };
-                for piece in of_task.entries.until(mark.entries) {
-                    for entry in piece {
-                        if component.is_keyed() && !book.fold(&dataflow, entry, exact) {
-                            book.repeated += 1;
-                            twice = twice.or(Some((task, *entry)));
-                        }
-                        if entry.ended != 0 {
-                            ends.push((entry.root, entry.ended));
-                        }
-                    }
+                let pieces = || of_task.entries.until(mark.entries);
+                for piece in pieces().filter(|_| component.is_keyed()) {
+                    let again = book.fold_all(&dataflow, piece, exact);
+                    twice = twice.or(again.map(|entry| (task, *entry)));
                 }
+                let ended = pieces().filter(|_| of_task.has_ends).flatten();
+                ends.extend(ended.filter(|of| of.ended != 0).map(|of| (of.root, of.ended)));
             }
             if !exact {
                 book.settle(&dataflow, component, checkpoint, history);
@@ -233,22 +229,40 @@ impl Lineage {
 }
 
 impl Book {
-    /// Counts an execution. False if it counted before.
-    #[inline]
-    fn fold(&mut self, dataflow: &Dataflow, entry: &Entry, exact: bool) -> bool {
-        if entry.group().is_none() {
-            if self.broadcasts {
-                self.excused.insert(entry.root);
+    /// Counts executions. Returns the first that counted before.
+    #[inline(never)]
+    fn fold_all<'e>(
+        &mut self,
+        dataflow: &Dataflow,
+        all: &'e [Entry],
+        exact: bool,
+    ) -> Option<&'e Entry> {
+        let mut first = None;
+        // Inputs come in batches.
+        let mut from = (TaskId::BROKER, self.tracks.first_mut());
+        for entry in all {
+            if entry.group().is_none() {
+                if self.broadcasts {
+                    self.excused.insert(entry.root);
+                }
+                continue;
             }
-            return true;
+            if from.0 != entry.from {
+                let component = dataflow.component_of.get(usize::from(entry.from.0));
+                from =
+                    (entry.from, self.tracks.get_mut(component.map_or(0, |of| usize::from(*of))));
+            }
+            self.counted += 1;
+            let is_new = from.1.as_mut().is_none_or(|track| match exact {
+                true => track.mark(entry.root, entry.child),
+                false => !track.has(entry.root, Child::ROOT),
+            });
+            if !is_new {
+                self.repeated += 1;
+                first = first.or(Some(entry));
+            }
         }
-        self.counted += 1;
-        let from = dataflow.component_of.get(usize::from(entry.from.0)).copied().unwrap_or(0);
-        let Some(track) = self.tracks.get_mut(usize::from(from)) else { return true };
-        match exact {
-            true => track.mark(entry.root, entry.child),
-            false => !track.has(entry.root, Child::ROOT),
-        }
+        first
     }
 
     /// Where child numbers may collide, records are marked after the whole checkpoint is folded.
