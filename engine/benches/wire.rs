@@ -17,7 +17,7 @@ use std::hint::black_box;
 use std::sync::Arc;
 use std::time::{Duration, Instant as Clock};
 
-use stormglass_engine::api::tuple::{Batch, Head};
+use stormglass_engine::api::tuple::{Head, OpenBatch};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::message::{Data, Message};
 use stormglass_engine::model::ids::{Child, Generation, Partition, Root, StreamId, TaskId, Tree};
@@ -56,7 +56,7 @@ fn nanos(mut once: impl FnMut()) -> f64 {
 
 fn message() -> Message {
     let mut draw = RandomStream::new(1, &[]);
-    let mut batch = Batch::with_capacity(TUPLES as usize, 2, true);
+    let mut batch = OpenBatch::default();
     for offset in 0..TUPLES.into() {
         let word = draw.below(300);
         let head = Head {
@@ -73,7 +73,7 @@ fn message() -> Message {
         generation: Generation(3),
         from: TaskId(1),
         to: TaskId(5),
-        batch,
+        batch: batch.close(true),
         barrier: None,
         credits: Vec::new(),
         lane: Lane(5),

@@ -81,6 +81,7 @@ pub enum Route {
 }
 
 #[derive(Clone, Debug)]
+#[repr(u8)]
 enum Rule {
     /// Positions of the fields.
     Fields(Vec<u16>),
@@ -155,24 +156,10 @@ impl Router {
     ///
     /// # Panics
     /// If a custom grouping chooses no task, one twice, or one that is not a target.
-    #[inline(always)]
     pub fn route(&mut self, values: &[Value]) -> Route {
-        let (index, hash) = match &mut self.rule {
-            Rule::Fields(at) => {
-                let hash = java::deep_hash_code(at.iter().map(|at| &values[usize::from(*at)]));
-                (owner(self.groups.of(hash), self.tasks, self.groups.count), hash)
-            }
-            Rule::Shuffle { choices, current } => {
-                // Storm: c = ++cur; c < n -> choices[c]; c == n -> cur = 0, choices[0].
-                *current = if *current + 1 < choices.len() { *current + 1 } else { 0 };
-                (choices[*current], 0)
-            }
-            _ => return self.route_seldom(values),
-        };
-        Route::One(TaskId(self.first + index), hash)
-    }
-
-    fn route_seldom(&mut self, values: &[Value]) -> Route {
+        if let Some((index, hash)) = self.route_common(values) {
+            return Route::One(TaskId(self.first + index), hash);
+        }
         let task = |index: u16| TaskId(self.first + index);
         let index = match &mut self.rule {
             Rule::Draw(random) => random.next_int_below(i32::from(self.tasks)) as u16,
@@ -187,6 +174,27 @@ impl Router {
             }
         };
         Route::Drawn(task(index), index)
+    }
+
+    /// The index of the target and the hash, by the two groupings that carry most tuples; none by
+    /// any other.
+    #[inline(always)]
+    pub(crate) fn route_common(&mut self, values: &[Value]) -> Option<(u16, i32)> {
+        Some(match &mut self.rule {
+            Rule::Fields(at) => {
+                let hash = match at[..] {
+                    [at] => java::deep_hash_code(core::iter::once(&values[usize::from(at)])),
+                    _ => hash_of_several(at, values),
+                };
+                (owner(self.groups.of(hash), self.tasks, self.groups.count), hash)
+            }
+            Rule::Shuffle { choices, current } => {
+                // Storm: c = ++cur; c < n -> choices[c]; c == n -> cur = 0, choices[0].
+                *current = if *current + 1 < choices.len() { *current + 1 } else { 0 };
+                (choices[*current], 0)
+            }
+            _ => return None,
+        })
     }
 
     /// Whether a direct emission to `task` reaches this subscriber.
@@ -207,6 +215,11 @@ impl Router {
             ring.refresh(|index| load(TaskId(self.first + index)));
         }
     }
+}
+
+#[inline(never)]
+fn hash_of_several(fields: &[u16], values: &[Value]) -> i32 {
+    java::deep_hash_code(fields.iter().map(|at| &values[usize::from(*at)]))
 }
 
 /// A generator of the router's own.

@@ -18,7 +18,7 @@ use crate::model::assignment::{Assignment, Load};
 use crate::model::checkpoint::{Barrier, CheckpointKind, Completed};
 use crate::model::codec::{Decode, Encode};
 use crate::model::command::{Answer, Command};
-use crate::model::files::{Discard, FileId, Flaw, Part, Replicas, TransactionId};
+use crate::model::files::{Discard, FileId, Part, Replicas, TransactionId};
 use crate::model::ids::{Attempt, CheckpointId, ComponentId, Generation, TaskId};
 use crate::model::permit::CommitPermit;
 use crate::model::sums::BatchUpdate;
@@ -32,11 +32,14 @@ pub mod acking;
 pub mod console;
 pub mod fetch;
 pub mod files;
+mod get;
 pub mod lookup;
 pub mod queue;
 pub mod table;
 pub mod topics;
 pub(crate) mod transport;
+
+pub use get::{Get, GetDone};
 
 use acking::{Acks, CheckpointTuple, Emission, Offsets};
 use console::Console;
@@ -315,20 +318,7 @@ pub enum Message {
     Get(Arc<Get>),
     /// Store to task: here it is; none if it cannot be read.
     #[to(worker, worker_files)]
-    GetDone {
-        /// The task.
-        task: TaskId,
-        /// The generation that asked.
-        generation: Generation,
-        /// Which file.
-        id: FileId,
-        /// The how-manieth of its packets, from 0.
-        packet: u32,
-        /// Of how many.
-        packets: u32,
-        /// The packet, or why there is none.
-        data: Result<Payload, Flaw>,
-    },
+    GetDone(Arc<GetDone>),
     /// Worker to coordinator: a store has no sound copy of a file, though it should.
     #[to(coordinator, files)]
     Flawed {
@@ -502,7 +492,7 @@ pub enum Message {
         /// The writer's place among the writers.
         writer: u16,
         /// What it asks.
-        request: FileRequest,
+        request: Arc<FileRequest>,
     },
     /// Name node to writer.
     #[to(file_writer)]
@@ -625,19 +615,6 @@ pub struct Credit {
     pub to: TaskId,
     /// For how many more tuples.
     pub tuples: u32,
-}
-
-/// A request for a file of the durable store.
-#[derive(Debug, Encode)]
-pub struct Get {
-    /// Its name.
-    pub id: FileId,
-    /// Its checksum.
-    pub print: u64,
-    /// The task that asks.
-    pub task: TaskId,
-    /// The generation that asks.
-    pub generation: Generation,
 }
 
 /// What a sink task asks of the receiver. `generation` is that of the sink task that asks.

@@ -1,6 +1,6 @@
 //! Keyed state, by key group.
 //!
-//! A key's row holds one value for each declared cell. Rows live in tables, one a key group; only
+//! A key's row holds one value for each declared cell. Rows live in one table; only
 //! the groups that changed since the last snapshot are encoded again.
 //!
 //! Canonical encoding of a group: the number of keys as `u32`, then for each key in order its
@@ -49,11 +49,10 @@ use timers::Timers;
 /// A key: the values of the grouping fields.
 pub type Key = Vec<Value>;
 
-/// The rows of one key group.
+/// What snapshots have of a key group.
 #[derive(Clone, Debug, Default)]
 struct Group {
-    rows: Table,
-    /// The last encoding of `rows`; none if they were always empty.
+    /// The last encoding of its rows; none if they were always empty.
     encoded: Option<Payload>,
     /// They changed since it was made.
     changed: bool,
@@ -64,10 +63,11 @@ struct Group {
 pub struct KeyedState {
     first: u16,
     groups: Vec<Group>,
+    rows: Table,
     all: KeyGroups,
     cells: u16,
-    /// The group of the current key, and the position of its row there.
-    at: usize,
+    /// The group of the current key, counted from `first`, and the position of its row.
+    at: u16,
     position: Option<usize>,
     /// The current key and its hash, if it has no row.
     key: Key,
@@ -102,12 +102,14 @@ pub fn insert_group(groups: &mut Vec<GroupSnapshot>, new: GroupSnapshot) {
 impl KeyedState {
     /// Empty state for the key groups `range` of `all`, with rows of `cells` cells.
     pub fn new(range: Range<u16>, all: KeyGroups, cells: u16) -> Self {
-        let (first, groups) = (range.start, range.map(|_| Group::default()).collect());
+        let (first, rows) = (range.start, Table::new(range.len(), cells));
+        let groups = range.map(|_| Group::default()).collect();
         let (key, hash, at, position) = (Key::new(), 0, 0, None);
         let (sizes, changes, noted, timers) = (RowSizes::Encoded, None, false, None);
         KeyedState {
             first,
             groups,
+            rows,
             all,
             cells,
             key,
@@ -148,52 +150,64 @@ impl KeyedState {
 
     /// Number of keys that have a row.
     pub fn keys(&self) -> u64 {
-        self.groups.iter().map(|group| group.rows.len() as u64).sum()
+        self.rows.len() as u64
     }
 
     /// The row of any key of this task; none if it has none.
     pub fn row(&self, key: &[Value]) -> Option<&[Value]> {
-        let hash = java::deep_hash_code(key.iter());
-        let group = self.all.of(hash).checked_sub(self.first)?;
-        let rows = &self.groups.get(usize::from(group))?.rows;
-        Some(rows.row(rows.find(hash, key)?))
+        Some(self.rows.row(self.rows.find(java::deep_hash_code(key.iter()), key)?))
+    }
+
+    /// Reads the rows of the keys with these hashes into the processor's cache. It waits for all of
+    /// them at once, where executing one tuple after the other would wait for each.
+    #[inline(never)]
+    pub(crate) fn prefetch(&self, hashes: impl Iterator<Item = i32>) {
+        self.rows.prefetch(hashes);
+    }
+
+    /// The group of a hash, counted from the first one of the task; none if it is another task's.
+    fn own_group(&self, hash: i32) -> Option<u16> {
+        self.all.of(hash).checked_sub(self.first).filter(|at| usize::from(*at) < self.groups.len())
     }
 
     /// Makes the key with this hash the current one and returns its group.
     ///
     /// # Panics
     /// If the key belongs to a group of another task.
+    #[inline(always)]
     pub fn select(&mut self, hash: i32, key: &[Value]) -> KeyGroup {
-        let group = self.all.of(hash);
-        let at = group.checked_sub(self.first).map(usize::from);
-        let at = at.filter(|at| *at < self.groups.len());
-        self.at = at.unwrap_or_else(|| panic!("key group {group} belongs to another task"));
-        self.position = self.groups[self.at].rows.find(hash, key);
+        self.position = self.rows.find(hash, key);
         self.noted = false;
-        // Only a key that is not there yet is needed again.
-        if self.position.is_none() {
-            self.hash = hash;
-            self.key.clear();
-            self.key.extend_from_slice(key);
-        }
-        KeyGroup(group)
+        self.at = match self.position {
+            Some(position) => self.rows.group(position),
+            None => self.keep_key(hash, key),
+        };
+        KeyGroup(self.first + self.at)
+    }
+
+    /// Only a key that has no row yet is needed again. Returns its group.
+    #[inline(never)]
+    fn keep_key(&mut self, hash: i32, key: &[Value]) -> u16 {
+        self.hash = hash;
+        self.key.clear();
+        self.key.extend_from_slice(key);
+        let foreign = || panic!("key group {} belongs to another task", self.all.of(hash));
+        self.own_group(hash).unwrap_or_else(foreign)
     }
 
     /// The row of any key, empty if it has none; none if the key belongs to another task. The
     /// current key stays.
     pub fn peek(&self, hash: i32, key: &[Value]) -> Option<&[Value]> {
-        let group = self.all.of(hash);
-        let at = group.checked_sub(self.first).map(usize::from)?;
-        let rows = &self.groups.get(at)?.rows;
-        Some(rows.find(hash, key).map_or(&[], |position| rows.row(position)))
+        self.own_group(hash)?;
+        Some(self.rows.find(hash, key).map_or(&[], |position| self.rows.row(position)))
     }
 
     /// The current key's value of a cell; none if it was never set.
-    #[inline]
+    #[inline(always)]
     pub fn get(&self, slot: u16) -> Option<&Value> {
         let position = self.position?;
-        assert!(slot < self.cells, "state cell {slot} is not declared");
-        let value = self.groups[self.at].rows.cell(position, slot);
+        self.check(slot);
+        let value = self.rows.cell(position, slot);
         (!matches!(value, Value::Null)).then_some(value)
     }
 
@@ -201,19 +215,29 @@ impl KeyedState {
     ///
     /// # Panics
     /// If the cell is not declared.
-    #[inline]
+    #[inline(always)]
     pub fn put(&mut self, slot: u16, value: Value) {
-        assert!(slot < self.cells, "state cell {slot} is not declared");
-        self.note_change();
-        let group = &mut self.groups[self.at];
-        group.changed = true;
-        let rows = &mut group.rows;
+        self.check(slot);
         let position = match self.position {
-            Some(position) => position,
-            None => rows.insert(self.hash, &self.key, self.cells),
+            Some(position) if self.changes.is_none() => position,
+            _ => self.row_to_change(),
         };
-        self.position = Some(position);
-        *rows.cell_mut(position, slot) = value;
+        self.groups[usize::from(self.at)].changed = true;
+        self.rows.cell_mut(position, slot).set(value);
+    }
+
+    /// Notes that the current key's row changes, and makes it if there is none.
+    #[inline(never)]
+    fn row_to_change(&mut self) -> usize {
+        self.note_change();
+        *self.position.get_or_insert_with(|| self.rows.insert((self.hash, self.at), &self.key))
+    }
+
+    #[inline(always)]
+    fn check(&self, slot: u16) {
+        if slot >= self.cells {
+            undeclared(slot);
+        }
     }
 
     /// Hands out the current key's value of a cell, to be changed in place; null is none. A row of
@@ -222,7 +246,7 @@ impl KeyedState {
     /// # Panics
     /// If the cell is not declared.
     pub fn update(&mut self, slot: u16, change: &mut dyn FnMut(&mut Value)) {
-        assert!(slot < self.cells, "state cell {slot} is not declared");
+        self.check(slot);
         let Some(position) = self.position else {
             let mut value = Value::Null;
             change(&mut value);
@@ -232,9 +256,8 @@ impl KeyedState {
             return;
         };
         self.note_change();
-        let group = &mut self.groups[self.at];
-        group.changed = true;
-        let row = group.rows.row_mut(position);
+        self.groups[usize::from(self.at)].changed = true;
+        let row = self.rows.row_mut(position);
         change(&mut row[usize::from(slot)]);
         if row.iter().all(|value| matches!(value, Value::Null)) {
             self.clear();
@@ -252,9 +275,8 @@ impl KeyedState {
             return rest.for_each(|of| self.put(of, Value::Null));
         }
         if let Some(position) = self.position.take() {
-            let group = &mut self.groups[self.at];
-            group.changed = true;
-            (self.hash, self.key) = group.rows.remove(position);
+            self.groups[usize::from(self.at)].changed = true;
+            (self.hash, self.key) = self.rows.remove(position);
         }
     }
 
@@ -263,22 +285,45 @@ impl KeyedState {
     fn note_change(&mut self) {
         let Some(changes) = self.changes.as_mut().filter(|_| !self.noted) else { return };
         self.noted = true;
-        let rows = &self.groups[self.at].rows;
-        let key = self.position.map_or(&self.key[..], |position| rows.key(position));
-        changes.insert((KeyGroup(self.first + self.at as u16), key.to_vec()));
+        let key = self.position.map_or(&self.key[..], |position| self.rows.key(position));
+        changes.insert((KeyGroup(self.first + self.at), key.to_vec()));
     }
 
     /// Encodes the groups that are not empty, in order. Groups unchanged since the last call share
     /// their encoding with it.
     pub fn snapshot(&mut self) -> Vec<GroupSnapshot> {
-        let full = self.groups.iter_mut().enumerate().filter(|(_, group)| !group.rows.is_empty());
-        let (first, weighed, mut scratch) = (self.first, &self.sizes, Vec::new());
-        full.map(|(at, group)| GroupSnapshot {
-            group: KeyGroup(first + at as u16),
-            keys: group.rows.len() as u32,
-            data: group.encode(weighed, &mut scratch),
-        })
-        .collect()
+        let (mut all, mut scratch) =
+            (Vec::with_capacity(self.groups.len().min(self.rows.len())), Vec::new());
+        for at in 0..self.groups.len() as u16 {
+            let keys = self.rows.keys(at);
+            if keys > 0 {
+                let (group, data) = (KeyGroup(self.first + at), self.encode(at, &mut scratch));
+                all.push(GroupSnapshot { group, keys, data });
+            }
+        }
+        all
+    }
+
+    fn encode(&mut self, at: u16, scratch: &mut Vec<u8>) -> Payload {
+        let group = &self.groups[usize::from(at)];
+        let last = match &group.encoded {
+            Some(encoded) if !group.changed => return encoded.clone(),
+            last => last.as_ref().map_or(&[][..], Payload::bytes),
+        };
+        scratch.clear();
+        scratch.reserve(2 * last.len());
+        self.rows.encode(at, last, scratch);
+        let encoded = self.weigh(at, Payload::new(&scratch[..]));
+        self.groups[usize::from(at)] = Group { encoded: Some(encoded.clone()), changed: false };
+        encoded
+    }
+
+    /// An encoding of a group that weighs what its rows weigh.
+    fn weigh(&mut self, at: u16, encoding: Payload) -> Payload {
+        match &self.sizes {
+            RowSizes::Encoded => encoding,
+            sizes => encoding.weighed(self.rows.rows_of(at).filter_map(|row| sizes.of(row)).sum()),
+        }
     }
 
     /// Replaces the contents of a group by a snapshot's, whose rows have the declared cells.
@@ -300,42 +345,23 @@ impl KeyedState {
     }
 
     fn restore_rows(&mut self, snapshot: &GroupSnapshot, mapping: Option<&Mapping>) -> bool {
-        let Some(at) = snapshot.group.0.checked_sub(self.first).map(usize::from) else {
+        let at = snapshot.group.0.checked_sub(self.first);
+        let Some(at) = at.filter(|at| usize::from(*at) < self.groups.len()) else { return false };
+        if !self.rows.decode(at, snapshot.data.bytes(), mapping) {
             return false;
-        };
-        let Some(group) = self.groups.get_mut(at) else { return false };
-        let stored = mapping.map_or(usize::from(self.cells), Mapping::stored);
-        let Some(rows) = Table::decode(snapshot.data.bytes(), stored, mapping) else {
-            return false;
-        };
-        let encoded = mapping.is_none().then(|| weigh(&snapshot.data, &rows, &self.sizes));
-        *group = Group { rows, changed: encoded.is_none(), encoded };
+        }
+        let encoded = mapping.is_none().then(|| self.weigh(at, snapshot.data.clone()));
+        self.groups[usize::from(at)] = Group { changed: encoded.is_none(), encoded };
         self.position = None;
         self.forget_timers();
         true
     }
 }
 
-impl Group {
-    fn encode(&mut self, weighed: &RowSizes, scratch: &mut Vec<u8>) -> Payload {
-        let last = match &self.encoded {
-            Some(encoded) if !self.changed => return encoded.clone(),
-            last => last.as_ref().map_or(&[][..], Payload::bytes),
-        };
-        scratch.clear();
-        self.rows.encode(last, scratch);
-        let encoded = weigh(&Payload::new(&scratch[..]), &self.rows, weighed);
-        (self.encoded, self.changed) = (Some(encoded.clone()), false);
-        encoded
-    }
-}
-
-/// An encoding of rows that weighs what they weigh.
-fn weigh(encoding: &Payload, rows: &Table, sizes: &RowSizes) -> Payload {
-    match sizes {
-        RowSizes::Encoded => encoding.clone(),
-        _ => encoding.clone().weighed(rows.entries().filter_map(|(_, row)| sizes.of(row)).sum()),
-    }
+#[cold]
+#[inline(never)]
+fn undeclared(slot: u16) -> ! {
+    panic!("state cell {slot} is not declared")
 }
 
 /// What rows weigh in snapshots.
@@ -363,9 +389,12 @@ impl RowSizes {
 }
 
 /// Appends a row: the number of values as `u16`, then each one.
+#[inline(always)]
 pub(crate) fn encode_values(values: &[Value], out: &mut Vec<u8>) {
     out.extend_from_slice(&(values.len() as u16).to_le_bytes());
-    values.iter().for_each(|value| value.encode(out));
+    for value in values {
+        value.encode(out);
+    }
 }
 
 pub(crate) fn decode_values(bytes: &mut &[u8]) -> Option<Vec<Value>> {
@@ -375,13 +404,13 @@ pub(crate) fn decode_values(bytes: &mut &[u8]) -> Option<Vec<Value>> {
 }
 
 /// Appends the values of a row, and says how many there are.
-#[inline]
+#[inline(always)]
 fn decode_onto(values: &mut Vec<Value>, bytes: &mut &[u8]) -> Option<usize> {
     let (count, rest) = bytes.split_first_chunk::<2>()?;
     *bytes = rest;
     let count = usize::from(u16::from_le_bytes(*count));
     for _ in 0..count {
-        values.push(Value::decode(bytes)?);
+        Value::decode_with(bytes, |value| values.push(value))?;
     }
     Some(count)
 }

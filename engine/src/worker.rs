@@ -626,6 +626,7 @@ impl Worker {
         let env = Env {
             cx,
             notes: &mut job.notes,
+            mixed: false,
             links: &mut job.links,
             cluster: &self.cluster,
             control: &mut self.control,

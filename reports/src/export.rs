@@ -103,7 +103,8 @@ impl OutputArgs {
         if self.html.is_some() || keeps {
             setup.past = true;
         }
-        setup.chronicle |= self.html.is_some() || of(&[Format::Perfetto]);
+        setup.brief = self.html.is_none() && !of(&[Format::Perfetto]);
+        setup.chronicle |= !setup.brief;
         let (scenario, topology) = (setup.scenario.clone(), setup.topology.clone());
         let names = Names { places: Places::new(&scenario), topology: &topology };
         let exports = self.exports.iter();

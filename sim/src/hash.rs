@@ -1,4 +1,4 @@
-//! The pinned hash of the house: one fast 128-bit mixer for digests and fingerprints.
+//! The pinned hash of the house: a 128-bit mixer for digests, and a 64-bit one for contents.
 //!
 //! Fixed widths, little-endian, no per-process key: the same words give the same result on every
 //! machine and in every release of this crate (a test pins vectors). It guards against accidents,
@@ -103,25 +103,25 @@ impl Mixer {
         }
     }
 
-    /// Mixes the contents of a file or a message in: its length, then its bytes. About three times
+    /// Mixes the contents of a file or a message in: its length, then its bytes. Several times
     /// as fast as [`Mixer::bytes`], which has to stay as it is: random draws depend on it.
     pub fn contents(&mut self, all: &[u8]) {
         self.word(all.len() as u64);
-        let mut other = Mixer::new();
+        let mut lanes = [QuickMixer::new(0), QuickMixer::new(1)];
         let (rounds, rest) = all.as_chunks::<32>();
         for round in rounds {
             let (words, _) = round.as_chunks();
             let [a, b, c, d] = [0, 1, 2, 3].map(|at| u64::from_le_bytes(words[at]));
-            self.both(a, b);
-            other.both(c, d);
+            lanes[0].add(a, b);
+            lanes[1].add(c, d);
         }
-        self.both(other.a, other.b);
+        self.both(lanes[0].0, lanes[1].0);
         self.tail(0, rest);
     }
 
     /// Mixes a short string in, after a tag of at most 8 bits. Tag and length are in the first
     /// word, so strings of different lengths or tags never agree.
-    #[inline]
+    #[inline(always)]
     pub fn text(&mut self, tag: u8, bytes: &[u8]) {
         self.tail(u64::from(tag) | (bytes.len() as u64) << 8, bytes);
     }
@@ -133,21 +133,7 @@ impl Mixer {
             self.both(word, u64::from_le_bytes(*head));
             (word, rest) = (0, tail);
         }
-        // Four to seven bytes by two words that may overlap, one to three byte by byte.
-        let end = match (rest.first_chunk::<4>(), rest.last_chunk::<4>()) {
-            (Some(first), Some(last)) => {
-                let (first, last) = (u32::from_le_bytes(*first), u32::from_le_bytes(*last));
-                u64::from(first) | u64::from(last) << 32
-            }
-            _ => match rest {
-                [first, .., last] | [first @ last] => {
-                    let middle = rest[rest.len() / 2];
-                    u64::from(*first) | u64::from(middle) << 8 | u64::from(*last) << 16
-                }
-                [] => 0,
-            },
-        };
-        self.both(word, end);
+        self.both(word, short(rest));
     }
 
     /// The 128-bit value of all that was mixed in so far.
@@ -160,6 +146,59 @@ impl Mixer {
     /// The low 64 bits of [`Mixer::finish`].
     pub const fn finish64(self) -> u64 {
         self.finish() as u64
+    }
+}
+
+/// Up to seven bytes as a word, which tells them from others of their length.
+#[inline(always)]
+fn short(bytes: &[u8]) -> u64 {
+    // Four to seven bytes by two words that may overlap, one to three byte by byte.
+    match (bytes.first_chunk::<4>(), bytes.last_chunk::<4>()) {
+        (Some(first), Some(last)) => {
+            let (first, last) = (u32::from_le_bytes(*first), u32::from_le_bytes(*last));
+            u64::from(first) | u64::from(last) << 32
+        }
+        _ => match bytes {
+            [first, .., last] | [first @ last] => {
+                let middle = bytes[bytes.len() / 2];
+                u64::from(*first) | u64::from(middle) << 8 | u64::from(*last) << 16
+            }
+            [] => 0,
+        },
+    }
+}
+
+/// A running 64-bit mix with one multiplication per step, for what is mixed per tuple or byte.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct QuickMixer(u64);
+
+impl QuickMixer {
+    /// The mix of one word.
+    pub const fn new(first: u64) -> Self {
+        QuickMixer(first ^ K1)
+    }
+
+    /// Mixes two words in; the order matters.
+    #[inline(always)]
+    pub const fn add(&mut self, x: u64, y: u64) {
+        // Added, so that a factor of zero does not erase what came before.
+        let before = self.0 ^ x;
+        self.0 = fold(before, K0 ^ y).wrapping_add(before);
+    }
+
+    /// Mixes a word and a string in.
+    #[inline(always)]
+    pub fn text(&mut self, word: u64, bytes: &[u8]) {
+        let (words, rest) = bytes.as_chunks();
+        for word in words {
+            self.add(u64::from_le_bytes(*word), 0);
+        }
+        self.add(word ^ (bytes.len() as u64).rotate_right(16), short(rest));
+    }
+
+    /// The value of all that was mixed in so far.
+    pub const fn finish(self) -> u64 {
+        self.0
     }
 }
 

@@ -447,9 +447,10 @@ pub trait Context<P: Protocol> {
 
     /// Tells something. Costs no virtual time.
     fn observe(&mut self, observation: P::Observation);
-    /// Tells several things at once, in order, and empties the list.
-    fn observe_all(&mut self, observations: &mut Vec<P::Observation>) {
-        observations.drain(..).for_each(|one| self.observe(one));
+    /// Reports several observations of one kind, in order. Of these, either all or none are
+    /// [implied](Observation::is_implied).
+    fn observe_all(&mut self, observations: &[P::Observation]) {
+        observations.iter().for_each(|one| self.observe(one.clone()));
     }
     /// Shows a message that was accepted, for watchers that want more than observations hold. It is
     /// no part of the run's digest.

@@ -34,22 +34,28 @@ pub enum Watch {
 pub trait Watcher<P: Process> {
     /// Sees one observation.
     fn observed(&mut self, at: Stamp, observation: &ObservationOf<P>) -> Watch;
-    /// Sees several, in order, up to the first one that it answers with [`Watch::Stop`].
+    /// Sees several of one kind, in order, up to the first that it answers with [`Watch::Stop`].
     fn observed_all(&mut self, at: Stamp, observations: &[ObservationOf<P>]) -> Watch {
-        let mut answer = Watch::Continue;
-        for one in observations {
-            match self.observed(at, one) {
-                Watch::Continue => {}
-                Watch::Yield => answer = Watch::Yield,
-                Watch::Stop => return Watch::Stop,
-            }
-        }
-        answer
+        one_by_one(observations, |one| self.observed(at, one))
     }
     /// Sees a message that a process has accepted and [shows](crate::node::Context::show).
     fn shown(&mut self, at: Stamp, message: &MessageOf<P>) {
         let _ = (at, message);
     }
+}
+
+/// Shows observations in order, up to the first that is answered with [`Watch::Stop`]. Returns the
+/// strongest answer.
+pub fn one_by_one<O>(observations: &[O], mut see: impl FnMut(&O) -> Watch) -> Watch {
+    let mut answer = Watch::Continue;
+    for one in observations {
+        match see(one) {
+            Watch::Continue => {}
+            Watch::Yield => answer = Watch::Yield,
+            Watch::Stop => return Watch::Stop,
+        }
+    }
+    answer
 }
 
 /// Nobody listens.

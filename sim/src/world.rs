@@ -260,6 +260,7 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
     }
 
     /// Hands an event to a process that is alive, now or when its lane is free.
+    #[inline(always)]
     fn deliver(&mut self, slot: u32, lane: Lane, event: Event<MessageOf<P>>) -> WorldStep {
         let kernel = &mut self.kernel;
         let node = &kernel.nodes[slot as usize];
@@ -271,12 +272,19 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
         if free {
             return self.handle(slot, lane, event);
         }
+        self.deliver_later(owner, lane, event)
+    }
+
+    /// The same, where the lane is busy or does not exist yet.
+    #[inline(never)]
+    fn deliver_later(&mut self, owner: Owner, lane: Lane, event: Event<MessageOf<P>>) -> WorldStep {
+        let kernel = &mut self.kernel;
         let handle = kernel.queue.park(Envelope::Event { owner, lane, event });
-        if !kernel.admit(slot, lane, handle) {
+        if !kernel.admit(owner.slot, lane, handle) {
             return WorldStep::Handled;
         }
         let event = kernel.open(handle);
-        self.handle(slot, lane, event)
+        self.handle(owner.slot, lane, event)
     }
 
     /// A lane's wake-up: it takes the next event that waits for it.
@@ -359,7 +367,9 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
         if let Some(past) = &mut self.past {
             past.reaches(me, &event);
         }
+        let clock = &kernel.machines[usize::from(me.machine.0)].clock;
         let mut cx = Handler {
+            shown: Instant(clock.monotonic(now).0 - clock.booted.0),
             kernel,
             watcher: &mut self.watcher,
             me,

@@ -7,21 +7,23 @@
 use crate::api::value::Value;
 
 /// `hashCode` of one value; 0 for null.
-#[inline]
+#[inline(always)]
 pub fn hash_code(value: &Value) -> i32 {
     match value {
-        Value::Str(s) => string(s),
+        Value::Str(s) => ascii(s.as_bytes()).unwrap_or_else(|| hash_code_seldom(value)),
         Value::Int(n) => fold(*n as u64),
         other => hash_code_seldom(other),
     }
 }
 
+#[inline(never)]
 fn hash_code_seldom(value: &Value) -> i32 {
     match value {
         Value::Null => 0,
         Value::Bool(true) => 1231,
         Value::Bool(false) => 1237,
-        Value::Int(_) | Value::Str(_) => hash_code(value),
+        Value::Int(_) => hash_code(value),
+        Value::Str(s) => s.encode_utf16().fold(0, |h, unit| step(h, unit.into())),
         Value::Float(x) => fold(if x.is_nan() { 0x7ff8_0000_0000_0000 } else { x.to_bits() }),
         Value::Bytes(b) => bytes(b.iter().copied()),
         Value::List(items) => deep_hash_code(items.iter()),
@@ -29,26 +31,37 @@ fn hash_code_seldom(value: &Value) -> i32 {
 }
 
 /// `Arrays.deepHashCode` over values in order: the hash of a selection of fields.
-#[inline]
+#[inline(always)]
 pub fn deep_hash_code<'a>(values: impl Iterator<Item = &'a Value>) -> i32 {
-    values.fold(1, |h: i32, value| h.wrapping_mul(31).wrapping_add(hash_code(value)))
+    let mut hash = 1;
+    for value in values {
+        hash = step(hash, hash_code(value));
+    }
+    hash
 }
 
 /// `Arrays.hashCode(byte[])`: bytes are signed.
 pub fn bytes(bytes: impl Iterator<Item = u8>) -> i32 {
-    bytes.fold(1, |h: i32, byte| h.wrapping_mul(31).wrapping_add(i32::from(byte as i8)))
+    bytes.fold(1, |hash, byte| step(hash, i32::from(byte as i8)))
 }
 
-/// `String.hashCode`: over UTF-16 code units.
-fn string(s: &str) -> i32 {
-    let step = |h: i32, unit: i32| h.wrapping_mul(31).wrapping_add(unit);
-    // Most strings are ASCII: then the bytes are the units, and one pass is enough to know.
-    let both = |(h, all): (i32, u8), byte: u8| (step(h, byte.into()), all | byte);
-    let (hash, all) = s.bytes().fold((0, 0), both);
-    if all.is_ascii() {
-        return hash;
+/// `String.hashCode` is over UTF-16 code units. Those of ASCII are its bytes; none for other text.
+#[inline(always)]
+fn ascii(text: &[u8]) -> Option<i32> {
+    let mut hash = 0;
+    for byte in text {
+        if !byte.is_ascii() {
+            return None;
+        }
+        hash = step(hash, i32::from(*byte));
     }
-    s.encode_utf16().fold(0, |h, unit| step(h, i32::from(unit)))
+    Some(hash)
+}
+
+/// Adds a part to the hash of a sequence.
+#[inline(always)]
+const fn step(hash: i32, part: i32) -> i32 {
+    hash.wrapping_mul(31).wrapping_add(part)
 }
 
 /// `Long.hashCode`, and `Double.hashCode` over the bits.

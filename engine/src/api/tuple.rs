@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use stormglass_sim::hash::Mixer;
+use stormglass_sim::hash::QuickMixer;
 
 use crate::api::stream::Fields;
 use crate::api::value::{Value, fingerprint};
@@ -70,23 +70,47 @@ impl<'a> Tuple<'a> {
     }
 }
 
-/// Tuples of one channel, in order: heads, and all values in one run.
+/// Tuples that are collected for a [`Batch`]: heads, and all values in one run.
 ///
 /// Invariant: the arities of the heads add up to the number of values.
 #[derive(Clone, Debug, Default)]
-pub struct Batch {
-    /// Each with the fingerprint of its values, or their size.
+pub struct OpenBatch {
+    /// Each with room for the fingerprint of its values.
     heads: Vec<(Head, u64)>,
     values: Vec<Value>,
+}
+
+/// Tuples of one channel, in order, with their size and fingerprint.
+#[derive(Clone, Debug)]
+pub struct Batch {
+    /// Each head has the fingerprint of its values, or zero.
+    tuples: OpenBatch,
     size: u64,
-    mixer: Mixer,
-    /// The fingerprints are left out.
+    print: u64,
+    /// The fingerprints of values are left out.
     to_bolt: bool,
+    /// All values are numbers or short strings, which own no memory.
+    plain: bool,
+}
+
+impl Default for Batch {
+    fn default() -> Self {
+        Batch { tuples: OpenBatch::default(), size: 0, print: 0, to_bolt: false, plain: true }
+    }
+}
+
+/// A sink drops its batches long after it got them. Plain values are not read again for that.
+impl Drop for Batch {
+    fn drop(&mut self) {
+        if self.plain {
+            self.tuples.values.drain(..).for_each(core::mem::forget);
+        }
+    }
 }
 
 impl PartialEq for Batch {
     fn eq(&self, other: &Self) -> bool {
-        self.heads == other.heads && self.values == other.values
+        self.tuples.heads == other.tuples.heads && self.tuples.values == other.tuples.values
     }
 }
 impl Eq for Batch {}
@@ -110,34 +134,24 @@ impl Encode for Batch {
 impl Decode for Batch {
     fn take(reader: &mut Reader<'_>) -> Option<Self> {
         let len = reader.u32()?;
-        let mut batch = Batch::with_capacity(0, 0, len & TO_BOLT != 0);
+        let mut batch = OpenBatch::default();
         for _ in 0..len & !TO_BOLT {
             let head = Head::take(reader)?;
             let values = (0..head.arity).map(|_| Value::decode(&mut reader.0));
             batch.push(head, &values.collect::<Option<Vec<Value>>>()?);
         }
-        Some(batch)
+        // An empty batch is for nobody.
+        (len != TO_BOLT).then(|| batch.close(len & TO_BOLT != 0))
     }
 }
 
 /// Bytes that the wire spends on a tuple's head.
 pub const HEAD_SIZE: u64 = 24;
 
-impl Batch {
-    /// A batch with room for `tuples` tuples of `arity` values. One `to_bolt` has no fingerprints
-    /// of values, because state and outputs have their own.
-    pub fn with_capacity(tuples: usize, arity: usize, to_bolt: bool) -> Self {
-        let mut mixer = Mixer::new();
-        if to_bolt {
-            mixer.word(1);
-        }
-        Batch {
-            heads: Vec::with_capacity(tuples),
-            values: Vec::with_capacity(tuples * arity),
-            size: 0,
-            mixer,
-            to_bolt,
-        }
+impl OpenBatch {
+    /// With room for `tuples` tuples of `arity` values.
+    pub fn with_capacity(tuples: usize, arity: usize) -> Self {
+        OpenBatch { heads: Vec::with_capacity(tuples), values: Vec::with_capacity(tuples * arity) }
     }
     /// Adds a tuple at the end.
     ///
@@ -145,16 +159,12 @@ impl Batch {
     /// If the head's arity is not the number of values.
     #[inline(always)]
     pub fn push(&mut self, head: Head, values: &[Value]) {
-        assert_eq!(head.arity as usize, values.len(), "a head counts its values");
-        let mut size = HEAD_SIZE;
+        assert!(usize::from(head.arity) == values.len(), "a head counts its values");
+        self.heads.push((head, 0));
         for value in values {
-            size += value.size();
             self.values.push(value.clone());
         }
-        let print = if self.to_bolt { size } else { fingerprint(values) };
-        self.count(head, size, print);
     }
-
     /// Adds a tuple at the end: `read` appends its values and returns its head, of which the arity
     /// does not matter. None if it returns none; then the batch is of no use.
     #[inline]
@@ -164,35 +174,9 @@ impl Batch {
     ) -> Option<()> {
         let before = self.values.len();
         let head = read(&mut self.values)?;
-        let values = &self.values[before..];
-        let arity = u16::try_from(values.len()).ok()?;
-        let size = HEAD_SIZE + values.iter().map(Value::size).sum::<u64>();
-        let print = if self.to_bolt { size } else { fingerprint(values) };
-        self.count(Head { arity, ..head }, size, print);
+        let arity = u16::try_from(self.values.len() - before).ok()?;
+        self.heads.push((Head { arity, ..head }, 0));
         Some(())
-    }
-
-    #[inline(always)]
-    fn count(&mut self, head: Head, size: u64, print: u64) {
-        self.size += size;
-        self.mixer.both(head.root.0, u64::from(head.child.0) << 32 | u64::from(head.hash as u32));
-        self.mixer.both(u64::from(head.stream.0) | u64::from(head.tree.0) << 32, print);
-        self.heads.push((head, print));
-    }
-    /// The same tuples in batches of at most `most`.
-    pub(crate) fn split(&self, most: usize) -> Vec<Batch> {
-        let mut all: Vec<Batch> = Vec::new();
-        for (head, values) in self.iter() {
-            if all.last().is_none_or(|last| last.len() == most) {
-                all.push(Batch::with_capacity(most.min(self.len()), values.len(), self.to_bolt));
-            }
-            all.last_mut().expect("one was just added").push(*head, values);
-        }
-        all
-    }
-    /// Whether it has no fingerprints of values.
-    pub(crate) fn is_to_bolt(&self) -> bool {
-        self.to_bolt
     }
     /// Number of tuples.
     pub fn len(&self) -> usize {
@@ -202,29 +186,103 @@ impl Batch {
     pub fn is_empty(&self) -> bool {
         self.heads.is_empty()
     }
+
+    /// Computes size and fingerprints. A batch `to_bolt` has no fingerprints of values, because
+    /// state and outputs have their own.
+    pub fn close(mut self, to_bolt: bool) -> Batch {
+        if self.is_empty() {
+            return Batch::default();
+        }
+        let (mut size, mut plain) = (HEAD_SIZE * self.len() as u64, true);
+        for value in &self.values {
+            size += value.plain_size().unwrap_or_else(|| {
+                plain = false;
+                value.size()
+            });
+        }
+        // Each loop does one thing, and keeps what it needs in registers.
+        let mut rest = self.values.as_slice();
+        for (head, print) in self.heads.iter_mut().filter(|_| !to_bolt) {
+            *print = fingerprint(take(&mut rest, head));
+        }
+        let mut mixer = QuickMixer::new(size << 1 | u64::from(to_bolt));
+        for (Head { root, child, hash, stream, tree, .. }, print) in &self.heads {
+            let place = u64::from(child.0) << 32 | u64::from(*hash as u32);
+            let way = u64::from(stream.0) << 32 | u64::from(tree.0);
+            mixer.add(root.0 ^ print, place ^ way.rotate_left(21));
+        }
+        Batch { tuples: self, size, print: mixer.finish(), to_bolt, plain }
+    }
+}
+
+impl Batch {
+    /// The same tuples in batches of at most `most`.
+    pub(crate) fn split(&self, most: usize) -> Vec<Batch> {
+        let (mut tuples, mut all) = (self.iter().peekable(), Vec::new());
+        while let Some((_, first)) = tuples.peek() {
+            let mut piece = OpenBatch::with_capacity(most.min(self.len()), first.len());
+            tuples.by_ref().take(most).for_each(|(head, values)| piece.push(*head, values));
+            all.push(piece.close(self.to_bolt));
+        }
+        all
+    }
+    /// Whether it has no fingerprints of values.
+    pub(crate) fn is_to_bolt(&self) -> bool {
+        self.to_bolt
+    }
+    /// Number of tuples.
+    pub fn len(&self) -> usize {
+        self.tuples.len()
+    }
+    /// True without a tuple.
+    pub fn is_empty(&self) -> bool {
+        self.tuples.is_empty()
+    }
     /// Size on the wire in bytes.
     pub fn size(&self) -> u64 {
         self.size
     }
     /// Size of the values alone.
     pub fn values_size(&self) -> u64 {
-        self.size - HEAD_SIZE * self.heads.len() as u64
+        self.size - HEAD_SIZE * self.len() as u64
     }
-    /// The fingerprint of heads and values, computed as they were added.
+    /// The fingerprint of heads and values.
     pub fn fingerprint(&self) -> u64 {
-        self.mixer.finish64()
+        self.print
     }
     /// The heads in order, each with the fingerprint of its tuple's values if a sink gets them.
-    pub fn heads(&self) -> impl Iterator<Item = &(Head, u64)> {
-        self.heads.iter()
+    pub fn heads(&self) -> core::slice::Iter<'_, (Head, u64)> {
+        self.tuples.heads.iter()
     }
     /// The tuples in order.
     pub fn iter(&self) -> impl Iterator<Item = (&Head, &[Value])> {
-        let mut rest = self.values.as_slice();
-        self.heads.iter().map(move |(head, _)| {
-            let (values, tail) = rest.split_at(head.arity as usize);
-            rest = tail;
-            (head, values)
+        let mut rest = self.tuples.values.as_slice();
+        self.heads().map(move |(head, _)| (head, take(&mut rest, head)))
+    }
+
+    /// The tuples in order, in runs of one stream.
+    pub(crate) fn by_stream(
+        &self,
+    ) -> impl Iterator<Item = (StreamId, impl Iterator<Item = (&Head, &[Value])>)> {
+        let mut later = self.tuples.values.as_slice();
+        let mut heads = self.tuples.heads.as_slice();
+        core::iter::from_fn(move || {
+            let (stream, mut rest, run) = (heads.first()?.0.stream, later, heads);
+            let tuples = heads.iter().take_while(|(head, _)| head.stream == stream).count();
+            heads = &heads[tuples..];
+            // As a rule there is one run.
+            if !heads.is_empty() {
+                later = &later[run[..tuples].iter().map(|of| usize::from(of.0.arity)).sum()..];
+            }
+            Some((stream, run[..tuples].iter().map(move |(head, _)| (head, take(&mut rest, head)))))
         })
     }
+}
+
+/// Takes the values of a tuple off the front.
+#[inline(always)]
+fn take<'a>(rest: &mut &'a [Value], head: &Head) -> &'a [Value] {
+    let values;
+    (values, *rest) = rest.split_at(head.arity.into());
+    values
 }

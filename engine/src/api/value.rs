@@ -7,15 +7,17 @@ use core::cmp::Ordering;
 use core::fmt;
 
 use smol_str::SmolStr;
-use stormglass_sim::hash::Mixer;
+use stormglass_sim::hash::QuickMixer;
 
 use crate::model::codec::{Decode, Encode, Reader, Sink};
 
 /// One field of a tuple, or one cell of state.
 ///
 /// Equality, order and encoding are total and by contents; floats compare by `total_cmp`.
-#[derive(Clone)]
 pub enum Value {
+    // First, because it shares a byte with the tag: then it is told apart in fewer steps.
+    /// A string; up to 23 bytes are stored inline.
+    Str(SmolStr),
     /// Nothing.
     Null,
     /// A truth value.
@@ -24,15 +26,53 @@ pub enum Value {
     Int(i64),
     /// A double.
     Float(f64),
-    /// A string; up to 23 bytes are stored inline.
-    Str(SmolStr),
     /// A byte string.
     Bytes(Arc<[u8]>),
     /// A list of values. Whoever holds it alone may change it in place (`Arc::make_mut`).
     List(Arc<Vec<Value>>),
 }
 
+/// Written out: the derived one moves a short string in pieces that overlap, and the processor
+/// stalls when it reads them back.
+impl Clone for Value {
+    #[inline(always)]
+    fn clone(&self) -> Self {
+        match self {
+            Value::Str(s) if !s.is_heap_allocated() => Value::Str(s.clone()),
+            Value::Int(n) => Value::Int(*n),
+            other => other.clone_rare(),
+        }
+    }
+}
+
 impl Value {
+    #[inline(never)]
+    fn clone_rare(&self) -> Self {
+        match self {
+            Value::Null => Value::Null,
+            Value::Bool(b) => Value::Bool(*b),
+            Value::Int(n) => Value::Int(*n),
+            Value::Float(x) => Value::Float(*x),
+            Value::Str(s) => Value::Str(s.clone()),
+            Value::Bytes(b) => Value::Bytes(Arc::clone(b)),
+            Value::List(items) => Value::List(Arc::clone(items)),
+        }
+    }
+
+    /// Replaces it. Does what an assignment does, faster if an integer replaces an integer.
+    #[inline(always)]
+    pub fn set(&mut self, value: Value) {
+        match (&mut *self, value) {
+            (Value::Int(old), Value::Int(new)) => *old = new,
+            (_, value) => self.replace(value),
+        }
+    }
+
+    #[inline(never)]
+    fn replace(&mut self, value: Value) {
+        *self = value;
+    }
+
     /// The integer, if it is one.
     pub fn as_int(&self) -> Option<i64> {
         match self {
@@ -58,20 +98,35 @@ impl Value {
     #[inline]
     pub fn size(&self) -> u64 {
         match self {
-            Value::Null => 1,
-            Value::Bool(_) => 2,
-            Value::Int(_) | Value::Float(_) => 9,
             Value::Str(s) => 5 + s.len() as u64,
-            Value::Bytes(b) => 5 + b.len() as u64,
-            Value::List(items) => Value::sizes(items),
+            Value::Int(_) => 9,
+            other => other.size_rare(),
         }
     }
 
-    #[cold]
-    fn sizes(items: &[Value]) -> u64 {
-        5 + items.iter().map(Value::size).sum::<u64>()
+    /// Its size, if it is an integer or a short string: those own no memory.
+    #[inline(always)]
+    pub(crate) fn plain_size(&self) -> Option<u64> {
+        match self {
+            Value::Str(s) if !s.is_heap_allocated() => Some(self.size()),
+            Value::Int(_) => Some(self.size()),
+            _ => None,
+        }
     }
 
+    #[inline(never)]
+    fn size_rare(&self) -> u64 {
+        match self {
+            Value::Null => 1,
+            Value::Bool(_) => 2,
+            Value::Int(_) | Value::Float(_) => 9,
+            Value::Str(_) => self.size(),
+            Value::Bytes(b) => 5 + b.len() as u64,
+            Value::List(items) => 5 + items.iter().map(Value::size).sum::<u64>(),
+        }
+    }
+
+    #[inline(never)]
     fn cmp_rare(&self, other: &Self) -> Ordering {
         match (self, other) {
             (Value::Bool(a), Value::Bool(b)) => a.cmp(b),
@@ -122,16 +177,27 @@ impl Value {
     }
 
     /// Reads one value off the front of `bytes`; none if they are not an encoding.
-    #[inline]
     pub fn decode(bytes: &mut &[u8]) -> Option<Value> {
+        Value::decode_with(bytes, |value| value)
+    }
+
+    /// The same, and hands it on where it is made: that saves moving it.
+    #[inline(always)]
+    pub(crate) fn decode_with<T>(bytes: &mut &[u8], to: impl FnOnce(Value) -> T) -> Option<T> {
         let (&tag, rest) = bytes.split_first()?;
         *bytes = rest;
+        match tag {
+            2 => Some(to(Value::Int(i64::from_le_bytes(take(bytes)?)))),
+            4 => Some(to(Value::Str(SmolStr::new(core::str::from_utf8(take_bytes(bytes)?).ok()?)))),
+            _ => Value::decode_rare(tag, bytes).map(to),
+        }
+    }
+
+    fn decode_rare(tag: u8, bytes: &mut &[u8]) -> Option<Value> {
         Some(match tag {
             0 => Value::Null,
             1 => Value::Bool(take::<1>(bytes)?[0] != 0),
-            2 => Value::Int(i64::from_le_bytes(take(bytes)?)),
             3 => Value::Float(f64::from_bits(u64::from_le_bytes(take(bytes)?))),
-            4 => Value::Str(SmolStr::new(core::str::from_utf8(take_bytes(bytes)?).ok()?)),
             5 => Value::Bytes(Arc::from(take_bytes(bytes)?)),
             6 => {
                 let len = u32::from_le_bytes(take(bytes)?);
@@ -142,44 +208,70 @@ impl Value {
         })
     }
 
-    /// Mixes the contents into a digest.
+    /// Mixes the contents into a fingerprint.
     #[inline(always)]
-    pub fn digest(&self, into: &mut Mixer) {
+    fn mix(&self, into: &mut QuickMixer) {
         match self {
-            Value::Int(n) => into.both(2, *n as u64),
             Value::Str(s) => into.text(4, s.as_bytes()),
-            other => other.digest_rare(into),
+            Value::Int(n) => into.add(2, *n as u64),
+            // By value, so that the mixer of the caller can stay in a register.
+            other => *into = other.mix_rare(*into),
         }
     }
 
     #[cold]
-    fn digest_rare(&self, into: &mut Mixer) {
+    fn mix_rare(&self, mut into: QuickMixer) -> QuickMixer {
+        let tag = u64::from(self.tag());
         match self {
-            Value::Null | Value::Bool(_) => {
-                into.word(
-                    u64::from(self.tag()) | u64::from(matches!(self, Value::Bool(true))) << 8,
-                );
-            }
-            Value::Int(_) | Value::Str(_) => self.digest(into),
-            Value::Float(x) => into.both(3, x.to_bits()),
-            Value::Bytes(b) => {
-                into.word(5);
-                into.bytes(b);
-            }
+            Value::Null => into.add(tag, 0),
+            Value::Bool(b) => into.add(tag, u64::from(*b)),
+            Value::Int(_) | Value::Str(_) => self.mix(&mut into),
+            Value::Float(x) => into.add(tag, x.to_bits()),
+            Value::Bytes(b) => into.text(tag, b),
             Value::List(items) => {
-                into.both(6, items.len() as u64);
-                items.iter().for_each(|item| item.digest(into));
+                into.add(tag, items.len() as u64);
+                items.iter().for_each(|item| item.mix(&mut into));
             }
         }
+        into
     }
 }
 
 /// The fingerprint of a row of values.
-#[inline]
+#[inline(always)]
 pub fn fingerprint(values: &[Value]) -> u64 {
-    let mut mixer = Mixer::new();
-    values.iter().for_each(|value| value.digest(&mut mixer));
-    mixer.finish64()
+    let mut mixer = QuickMixer::new(0);
+    for value in values {
+        value.mix(&mut mixer);
+    }
+    mixer.finish()
+}
+
+/// A number that sorts as the key does, as far as its first bytes tell: a key with a lower rank is
+/// lower. Sorting by it first saves reading most keys.
+#[inline]
+pub fn rank(key: &[Value]) -> u32 {
+    const INTS: i64 = 1 << 29;
+    match key.first() {
+        None | Some(Value::Null | Value::Bool(_)) => 0,
+        Some(Value::Int(n)) => (INTS + (*n).clamp(-INTS, INTS)) as u32,
+        Some(Value::Float(_)) => 2 * INTS as u32,
+        Some(Value::Str(s)) => {
+            let bytes = s.as_bytes();
+            let short = || core::array::from_fn(|at| bytes.get(at).copied().unwrap_or(0));
+            1 << 31 | u32::from_be_bytes(bytes.first_chunk().copied().unwrap_or_else(short)) >> 1
+        }
+        Some(Value::Bytes(_) | Value::List(_)) => u32::MAX,
+    }
+}
+
+/// The order of two keys: that of slices, faster for keys of one value.
+#[inline]
+pub fn compare_keys(a: &[Value], b: &[Value]) -> Ordering {
+    match (a, b) {
+        ([a], [b]) => a.cmp(b),
+        _ => a.cmp(b),
+    }
 }
 
 // What follows appends arrays of a known length: one check of the room for several bytes.
@@ -196,7 +288,7 @@ fn encode_len(tag: u8, len: usize, out: &mut Vec<u8>) {
     out.extend_from_slice(&bytes[..5]);
 }
 
-#[inline]
+#[inline(always)]
 fn encode_bytes(tag: u8, bytes: &[u8], out: &mut Vec<u8>) {
     let len = bytes.len();
     // Most strings are short: put together in a register, they are appended in one step.
@@ -245,7 +337,9 @@ impl Ord for Value {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         match (self, other) {
-            (Value::Str(a), Value::Str(b)) => a.as_str().cmp(b.as_str()),
+            // Most keys differ early: the library's comparison costs more than it saves.
+            (Value::Str(a), Value::Str(b)) if a.len() <= 8 => a.bytes().cmp(b.bytes()),
+            (Value::Int(a), Value::Int(b)) => a.cmp(b),
             _ => self.cmp_rare(other),
         }
     }
@@ -262,7 +356,7 @@ impl PartialEq for Value {
         match (self, other) {
             (Value::Int(a), Value::Int(b)) => a == b,
             (Value::Str(a), Value::Str(b)) => a == b,
-            _ => self.cmp(other) == Ordering::Equal,
+            _ => self.cmp_rare(other) == Ordering::Equal,
         }
     }
 }

@@ -136,7 +136,7 @@ impl FileWriter {
 
     fn ask(&mut self, request: FileRequest, cx: &mut Cx) {
         if let Some((names, _)) = &mut self.links {
-            names.send(Message::File { writer: self.place.0, request }, cx);
+            names.send(Message::File { writer: self.place.0, request: Arc::new(request) }, cx);
         }
     }
 

@@ -110,7 +110,7 @@ impl node::Message for Message {
                 Message::Discard(discard) => 16 + 20 * discard.keep.len() as u64,
                 Message::Lookup(lookup) => lookup.wire_size(),
                 Message::Looked(looked) => looked.wire_size(),
-                Message::GetDone { data, .. } => 24 + data.as_ref().map_or(0, Payload::size),
+                Message::GetDone(got) => 24 + got.data.as_ref().map_or(0, Payload::size),
                 Message::Transaction(transaction) => match &**transaction {
                     Transaction::Write { batches, .. } | Transaction::PreCommit { batches, .. } => {
                         24 + batches.iter().map(|data| data.batch.size()).sum::<u64>()
@@ -150,10 +150,10 @@ impl node::Message for Message {
             Message::Acks(acks) => acks.lane.0,
             Message::Offsets(offsets) => offsets.lane.0,
             Message::Topic(read) => read.lane.0,
+            Message::GetDone(got) => got.task.0,
             Message::Gone(gone) => gone.id.task.0,
             Message::Resume { task, .. }
             | Message::Wake { task, .. }
-            | Message::GetDone { task, .. }
             | Message::Taken { task, .. }
             | Message::Busy { task, .. } => task.0,
             other => other.addressee().map_or(0, |(task, _)| task.0),
@@ -179,14 +179,14 @@ impl node::Message for Message {
     }
 }
 
-/// The records follow from the ranges, but another log may have others there.
+/// The texts of records are left out: a digest has what becomes of them, in state and outputs.
 impl Encode for Records {
     fn put(&self, to: &mut impl Sink) {
         (self.task, self.generation).put(to);
         for &(partition, from, until) in &self.ranges {
             (partition, from, until).put(to);
             let log = &self.log.partitions[usize::from(partition.0)];
-            to.number(log.fingerprint(from, until), 8);
+            to.number(log.size(from, until), 8);
         }
         self.gone.put(to);
     }

@@ -4,7 +4,6 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_sim::hash::Mixer;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::api::component::Record;
@@ -16,8 +15,7 @@ use crate::model::ids::Partition;
 #[derive(Clone, Debug, Default)]
 pub struct PartitionLog {
     records: Vec<Record>,
-    /// `prints[n]` mixes the texts of the first `n` records, `sizes[n]` adds their sizes up.
-    prints: Vec<u64>,
+    /// At `n`, the size of the first `n` records.
     sizes: Vec<u64>,
 }
 
@@ -114,20 +112,15 @@ impl InputLog {
 
 impl PartitionLog {
     fn new(records: Vec<Record>) -> Self {
-        assert!(records.is_sorted_by_key(|record| record.arrival), "arrivals never fall");
-        let (mut mixer, mut size) = (Mixer::new(), 0u64);
-        let room = || Vec::with_capacity(records.len() + 1);
-        let (mut prints, mut sizes): (Vec<u64>, Vec<u64>) = (room(), room());
-        prints.push(0);
+        let (mut size, mut last) = (0, Instant::ZERO);
+        let mut sizes = Vec::with_capacity(records.len() + 1);
         sizes.push(0);
-        for record in &records {
-            mixer.word(record.arrival.nanos());
-            mixer.text(0, record.text.as_bytes());
-            size += 16 + record.text.len() as u64;
-            prints.push(mixer.finish64());
-            sizes.push(size);
-        }
-        PartitionLog { records, prints, sizes }
+        sizes.extend(records.iter().map(|Record { arrival, text }| {
+            assert!(core::mem::replace(&mut last, *arrival) <= *arrival, "arrivals never fall");
+            size += 16 + text.len() as u64;
+            size
+        }));
+        PartitionLog { records, sizes }
     }
     /// All records.
     pub fn records(&self) -> &[Record] {
@@ -145,6 +138,15 @@ impl PartitionLog {
     pub fn end_at(&self, at: Instant) -> u64 {
         self.records.partition_point(|record| record.arrival <= at) as u64
     }
+    /// As [`PartitionLog::end_at`], but at most `limit` behind `from`. It looks at the records from
+    /// there on, which are read next, and not at the whole log.
+    pub fn end_within(&self, from: u64, limit: u64, at: Instant) -> u64 {
+        let next = self.records.get(from as usize..).unwrap_or_default().iter();
+        match next.take(limit as usize).take_while(|record| record.arrival <= at).count() {
+            0 => self.end_at(at).min(from),
+            arrived => from + arrived as u64,
+        }
+    }
     /// The first record that arrived less than `window` before the last one below `next`.
     pub fn before(&self, next: u64, window: Span) -> u64 {
         let Some(last) = next.checked_sub(1) else { return 0 };
@@ -159,11 +161,5 @@ impl PartitionLog {
     /// Size on the wire of the records `from..to` in bytes.
     pub fn size(&self, from: u64, to: u64) -> u64 {
         self.sizes[to as usize] - self.sizes[from as usize]
-    }
-    /// A fingerprint of the records `from..to`.
-    pub fn fingerprint(&self, from: u64, to: u64) -> u64 {
-        let mut mixer = Mixer::new();
-        mixer.pair(self.prints[from as usize], self.prints[to as usize]);
-        mixer.finish64()
     }
 }

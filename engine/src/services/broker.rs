@@ -252,8 +252,7 @@ impl Broker {
             let of_replicas = self.replicas.as_ref().map(|of| of.readable(partition));
             let of_changes = self.changes.as_ref().map(|of| of.readable(partition));
             let readable = of_replicas.or(of_changes);
-            let end = log.end_at(now).min(readable.unwrap_or(u64::MAX));
-            let to = end.min(from + limit);
+            let to = log.end_within(from, limit, now).min(readable.unwrap_or(u64::MAX));
             if from < to {
                 ranges.push((partition, from, to));
             }

@@ -161,6 +161,7 @@ impl NameNode {
                 }
             }
             Message::File { writer, request } => {
+                let request = *request;
                 cx.spend(Lane(0), REQUEST_CPU);
                 self.heard.insert(writer, cx.elapsed());
                 self.asked(conn, writer, request, cx);

@@ -654,7 +654,7 @@ fn stage(id: TransactionId, checkpoint: CheckpointId, open: &Open, cx: &mut Cx) 
         child,
         print,
     };
-    cx.observe_all(&mut open.records.outputs.iter().map(staged).collect());
+    cx.observe_all(&open.records.outputs.iter().map(staged).collect::<Vec<_>>());
     cx.observe(Observation::PreCommitted { task, generation, checkpoint, records });
 }
 

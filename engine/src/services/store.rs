@@ -13,6 +13,7 @@
 //! A store can be an object store instead (see `objects`). There is one then.
 
 use alloc::format;
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -23,7 +24,7 @@ use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
 
 use crate::cluster::Cluster;
-use crate::message::{Get, Message, not_to};
+use crate::message::{Get, GetDone, Message, not_to};
 use crate::model::files::{Discard, FileId, Flaw, checksum};
 use crate::model::ids::{Attempt, CheckpointId, Generation, TaskId};
 use crate::observation::files::FileEvent;
@@ -105,29 +106,50 @@ enum Listing {
 /// Where a file lies on the disk. Sorts by checkpoint. Files of the input, which belong to none,
 /// lie apart.
 pub fn path_of(id: FileId) -> FileName {
-    let FileId { checkpoint, generation, attempt, task, number } = id;
+    let FileId { checkpoint, attempt, task, number, .. } = id;
     if checkpoint == CheckpointId(0) {
         return FileName::from(match attempt {
             Attempt(0) => format!("input/{}-{number:06}", task.0),
             Attempt(lease) => format!("input/{}-{lease}-{number:06}", task.0),
         });
     }
-    let (checkpoint, generation, attempt, task) = (checkpoint.0, generation.0, attempt.0, task.0);
-    FileName::from(format!("{WHOLE}{checkpoint:010}/g{generation}-a{attempt}-t{task}-{number}"))
+    file_name(WHOLE, id, &[])
+}
+
+/// `FOLDER0000000007/g2-a1-t3-0`, then more numbers, each behind its mark. Written by hand, because
+/// `format!` takes several times as long, and each checkpoint needs many names.
+fn file_name(folder: &str, id: FileId, more: &[(&str, u32)]) -> FileName {
+    let FileId { checkpoint, generation, attempt, task, number } = id;
+    let mut name = String::with_capacity(64);
+    let mut add = |mark: &str, number: u32, places: usize| {
+        let (mut digits, mut first, mut rest) = ([b'0'; 10], 10, number);
+        while rest > 0 {
+            first -= 1;
+            digits[first] = b'0' + (rest % 10) as u8;
+            rest /= 10;
+        }
+        name.push_str(mark);
+        name.extend(digits[first.min(10 - places)..].iter().map(|digit| char::from(digit & 0x7f)));
+    };
+    add(folder, checkpoint.0, 10);
+    let of_id = [("/g", generation.0), ("-a", attempt.0), ("-t", task.0.into()), ("-", number)];
+    of_id.iter().chain(more).for_each(|(mark, number)| add(mark, *number, 1));
+    FileName::from(name)
 }
 
 /// Which file lies there.
 fn id_of(path: &str) -> Option<FileId> {
     let mut rest = path.strip_prefix(WHOLE)?.as_bytes();
     let mut number = |mark: &str| {
-        let digits = rest.strip_prefix(mark.as_bytes())?;
-        let end = digits.iter().position(|byte| !byte.is_ascii_digit()).unwrap_or(digits.len());
-        let (digits, after) = digits.split_at(end);
-        rest = after;
-        let first = (!digits.is_empty()).then_some(0u32);
-        digits.iter().fold(first, |number, digit| {
-            number?.checked_mul(10)?.checked_add(u32::from(digit - b'0'))
-        })
+        rest = rest.strip_prefix(mark.as_bytes())?;
+        let (mut number, mut digits) = (0u64, 0);
+        // A `u32` has no more than ten digits.
+        while let [digit @ b'0'..=b'9', after @ ..] = rest
+            && digits < 10
+        {
+            (number, digits, rest) = (10 * number + u64::from(digit & 15), digits + 1, after);
+        }
+        u32::try_from(number).ok().filter(|_| digits > 0)
     };
     let id = FileId {
         checkpoint: CheckpointId(number("")?),
@@ -341,7 +363,13 @@ impl Store {
         for packet in 0..packets {
             let data = data.as_ref().map(|data| pipeline::cut(data, size, packet));
             let data = data.map_err(|flaw| *flaw);
-            let done = Message::GetDone { task, generation, id, packet, packets, data };
+            let done = Message::GetDone(Arc::new(GetDone {
+                task,
+                generation,
+                id,
+                packet: (packet, packets),
+                data,
+            }));
             self.replies.write(conn, done, cx);
         }
     }
@@ -380,5 +408,27 @@ fn sound(result: Result<DiskReply, DiskError>, print: u64) -> Result<Payload, Fl
         Ok(DiskReply::Data(_)) => Err(Flaw::Rotten),
         Err(DiskError::NotFound) => Err(Flaw::Missing),
         _ => Err(Flaw::Unknown),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_path_names_its_file() {
+        for (checkpoint, number, path) in [
+            (7, 0, "0000000007/g2-a0-t65535-0"),
+            (u32::MAX, u32::MAX, "4294967295/g2-a0-t65535-4294967295"),
+        ] {
+            let (checkpoint, task) = (CheckpointId(checkpoint), TaskId(u16::MAX));
+            let id =
+                FileId { checkpoint, generation: Generation(2), attempt: Attempt(0), task, number };
+            assert_eq!(path_of(id).strip_prefix(WHOLE), Some(path));
+            assert_eq!(id_of(&path_of(id)), Some(id));
+        }
+        for wrong in ["7/g2-a0-t1-", "7/g2-a0-t1-4294967296", "7/g2-a0-t1-0~1"] {
+            assert_eq!(id_of(&format!("{WHOLE}{wrong}")), None, "{wrong}");
+        }
     }
 }

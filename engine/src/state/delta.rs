@@ -134,10 +134,9 @@ impl KeyedState {
         self.sizes.of(row).unwrap_or_else(|| row.iter().map(Value::size).sum())
     }
 
-    /// All rows with their groups and keys; in no particular order within a group.
+    /// All rows with their groups and keys; in no particular order.
     pub(super) fn all_rows(&self) -> impl Iterator<Item = (KeyGroup, &[Value], &[Value])> {
-        let named = (self.first..).map(KeyGroup).zip(&self.groups);
-        named.flat_map(|(group, of)| of.rows.entries().map(move |(key, row)| (group, key, row)))
+        self.rows.entries().map(|(at, key, row)| (KeyGroup(self.first + at), key, row))
     }
 
     /// What has become of these rows, group by group, in the encoding of changes. It weighs what

@@ -1,17 +1,19 @@
-//! The rows of one key group: a table that finds a key by its hash and lists keys in order.
+//! The rows of a task: a table that finds a key by its hash, and lists the keys of each group in
+//! order.
 //!
-//! Entries lie in the order of their insertion; an open-addressing index, never iterated, leads
-//! from a hash to an entry. The order by key is brought up to date when a snapshot asks for it.
-//! Each entry knows where it lies in the encoding that was made last, so that the next one copies
-//! what did not change.
+//! Entries of all groups lie in one list, because a search then reads little memory; an
+//! open-addressing index, never iterated, leads from a hash to an entry. The order by key is
+//! brought up to date when a snapshot asks for it. Each entry knows where it lies in the encoding
+//! of its group that was made last, so that the next one copies what did not change.
 
 use alloc::vec;
 use alloc::vec::Vec;
+use core::cmp::Ordering;
 
 use super::schema::Mapping;
 use super::{decode_onto, encode_values};
 use crate::api::java;
-use crate::api::value::Value;
+use crate::api::value::{Value, compare_keys, rank};
 
 /// The place in the index that leads nowhere.
 const EMPTY: u32 = 0;
@@ -19,58 +21,127 @@ const EMPTY: u32 = 0;
 /// Keys and their rows.
 ///
 /// Invariants: `index.len()` is a power of two, at least twice the number of entries, or zero;
-/// `sorted` lists the first `sorted.len()` entries once, in key order; `values` are `width` per
-/// entry.
-#[derive(Clone, Debug, Default)]
+/// `values` are `width` per entry; each of the first `listed` entries is in the order of its group,
+/// unless that is stale.
+#[derive(Clone, Debug)]
 pub(super) struct Table {
     entries: Vec<Entry>,
     /// The key of each entry, then its row; nulls fill up what is shorter than others.
     values: Vec<Value>,
     width: usize,
-    /// One past the entry's position, or [`EMPTY`].
+    /// [`EMPTY`], or one past an entry's position, in as many bits as the places of the index have.
+    /// The bits above are those of its [`spread`] hash: a search reads no other entry.
     index: Vec<u32>,
-    sorted: Vec<u32>,
+    /// Number of cells in a row.
+    cells: usize,
+    groups: Vec<Members>,
+    listed: usize,
+    /// Some group is stale.
+    stale: bool,
+}
+
+/// The entries of a group.
+#[derive(Clone, Debug, Default)]
+struct Members {
+    keys: u32,
+    /// The [`rank`] of each key, and its position. The first `sorted` of them are in key order.
+    order: Vec<(u32, u32)>,
+    sorted: usize,
+    /// One of them was removed, or has moved: they have to be listed again.
+    stale: bool,
 }
 
 /// What there is to know of a key and its row.
 #[derive(Clone, Debug)]
 struct Entry {
     hash: i32,
-    /// Number of values in the key, and in key and row.
+    /// Its group, counted from the first one of the task.
+    group: u16,
+    /// Number of values in the key.
     key: u16,
-    end: u16,
     /// The bytes that the last encoding has of it; none if it has changed since.
     from: u32,
     len: u32,
 }
 
-/// Makes room for more values, and for a quarter of those that are there: there are many tables,
-/// and most of their memory is values.
-fn reserve<T>(all: &mut Vec<T>, more: usize) {
-    if all.capacity() - all.len() < more {
-        all.reserve_exact(4 * more + all.len() / 4);
-    }
-}
-
 impl Table {
-    /// Reads the canonical encoding of rows with `cells` cells, or with those that the mapping was
-    /// made for. None if it is no such encoding; the order of its keys is part of that.
-    pub(super) fn decode(data: &[u8], cells: usize, mapping: Option<&Mapping>) -> Option<Self> {
+    /// No rows, in this number of groups. Rows have `cells` cells.
+    pub(super) fn new(groups: usize, cells: u16) -> Self {
+        Table {
+            entries: Vec::new(),
+            values: Vec::new(),
+            width: 0,
+            index: Vec::new(),
+            cells: cells.into(),
+            groups: vec![Members::default(); groups],
+            listed: 0,
+            stale: false,
+        }
+    }
+
+    /// Replaces the rows of a group by those of a canonical encoding, which have the declared
+    /// cells, or those that the mapping was made for. False if it is no such encoding; the order of
+    /// its keys is part of that. Then nothing has changed.
+    pub(super) fn decode(&mut self, group: u16, data: &[u8], mapping: Option<&Mapping>) -> bool {
+        let (mut entries, mut values) = (Vec::new(), Vec::new());
+        if self.read(group, data, mapping, (&mut entries, &mut values)).is_none() {
+            return false;
+        }
+        for position in (0..self.len()).rev() {
+            if self.keys(group) == 0 {
+                break;
+            } else if self.group(position) == group {
+                self.remove(position);
+            }
+        }
+        let in_order = !self.stale;
+        let first = self.len();
+        self.groups[usize::from(group)].order.reserve(entries.len() + entries.len() / 4);
+        // The other groups are likely to follow, and to be about as large.
+        let others = if first == 0 { entries.len() * self.groups.len() } else { 0 };
+        self.make_room(entries.len() + others.min(1 << 16));
+        let width = entries.first().map_or(0, |entry| usize::from(entry.key) + self.cells);
+        if first == 0 {
+            self.width = width;
+            self.values.reserve(self.entries.capacity() * width);
+        }
+        if width == self.width && entries.iter().all(|entry| entry.key == entries[0].key) {
+            self.values.append(&mut values);
+            entries.into_iter().for_each(|entry| self.add(entry));
+        } else {
+            let mut values = values.into_iter();
+            for entry in entries {
+                self.values.extend(values.by_ref().take(usize::from(entry.key) + self.cells));
+                self.push(entry);
+            }
+        }
+        if in_order {
+            self.list();
+            let members = &mut self.groups[usize::from(group)];
+            members.sorted = members.order.len();
+        }
+        true
+    }
+
+    /// Reads the entries and values of an encoding.
+    fn read(
+        &self,
+        group: u16,
+        data: &[u8],
+        mapping: Option<&Mapping>,
+        (entries, values): (&mut Vec<Entry>, &mut Vec<Value>),
+    ) -> Option<()> {
+        let stored = mapping.map_or(self.cells, Mapping::stored);
         let (count, mut bytes) = data.split_first_chunk::<4>()?;
         let count = u32::from_le_bytes(*count) as usize;
-        // A row takes two counts at least: what says that it has more has less.
-        let room = count.min(bytes.len() / 4);
-        let mut rows = Table {
-            entries: Vec::with_capacity(room),
-            index: vec![EMPTY; (2 * room).next_power_of_two().max(8)],
-            ..Table::default()
-        };
+        // A row takes two counts at least, and a value a byte: what says that it has more has less.
+        entries.reserve(count.min(bytes.len() / 4));
+        values.reserve((count * (1 + stored)).min(bytes.len()));
+        let mut last = None;
         for _ in 0..count {
-            let from = data.len() - bytes.len();
-            let values = &mut rows.values;
-            let start = values.len();
+            let (from, start) = (data.len() - bytes.len(), values.len());
             let key = decode_onto(values, &mut bytes)?;
-            if decode_onto(values, &mut bytes)? != cells {
+            if decode_onto(values, &mut bytes)? != stored {
                 return None;
             }
             let mut len = data.len() - bytes.len() - from;
@@ -80,46 +151,88 @@ impl Table {
                 values.extend(row);
                 len = 0;
             }
-            let hash = java::deep_hash_code(values[start..start + key].iter());
-            if start == 0 {
-                // Each value takes a byte at least.
-                values.reserve_exact(((room - 1) * values.len()).min(bytes.len()));
+            let own = &values[start..start + key];
+            if let Some(last) = last.replace(start..start + key) {
+                compare_keys(&values[last], own).is_lt().then_some(())?;
             }
-            let at = rows.push(hash, key, (from as u32, len as u32));
-            if at > 0 && rows.key(at - 1) >= rows.key(at) {
-                return None;
-            }
+            let (hash, key) = (java::deep_hash_code(own.iter()), key as u16);
+            entries.push(Entry { hash, group, key, from: from as u32, len: len as u32 });
         }
-        rows.sorted = (0..rows.len() as u32).collect();
-        bytes.is_empty().then_some(rows)
+        bytes.is_empty().then_some(())
     }
 
+    /// Number of keys.
     pub(super) fn len(&self) -> usize {
         self.entries.len()
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.entries.is_empty()
+    /// Number of keys in a group.
+    pub(super) fn keys(&self, group: u16) -> u32 {
+        self.groups[usize::from(group)].keys
+    }
+
+    /// The group of the entry at a position.
+    #[inline(always)]
+    pub(super) fn group(&self, position: usize) -> u16 {
+        self.entries[position].group
     }
 
     /// The position of a key's entry.
     #[inline(always)]
     pub(super) fn find(&self, hash: i32, key: &[Value]) -> Option<usize> {
         let mask = self.index.len().checked_sub(1)?;
-        let mut at = spread(hash) & mask;
-        while self.index[at] != EMPTY {
-            let position = self.index[at] as usize - 1;
-            // Most keys have one value.
-            let is_it = || match (self.key(position), key) {
-                ([mine], [value]) => mine == value,
-                (mine, values) => mine == values,
-            };
-            if self.entries[position].hash == hash && is_it() {
-                return Some(position);
+        let spread = spread(hash);
+        let mut at = spread & mask;
+        loop {
+            let link = self.index[at] as usize;
+            if link == EMPTY as usize {
+                return None;
+            }
+            if link ^ spread <= mask {
+                let position = (link & mask).wrapping_sub(1);
+                // Most keys have one value.
+                let is_it = match key {
+                    [value] => {
+                        self.values[position.wrapping_mul(self.width)] == *value
+                            && self.entries[position].key == 1
+                    }
+                    values => self.key(position) == values,
+                };
+                if is_it {
+                    return Some(position);
+                }
             }
             at = (at + 1) & mask;
         }
-        None
+    }
+
+    /// Reads the first entry that a search for each of these hashes would meet.
+    #[inline(always)]
+    pub(super) fn prefetch(&self, hashes: impl Iterator<Item = i32>) {
+        let Some(mask) = self.index.len().checked_sub(1) else { return };
+        let mut read = 0;
+        for hash in hashes {
+            let position = (self.index[spread(hash) & mask] as usize & mask).saturating_sub(1);
+            let first = position.wrapping_mul(self.width);
+            if let Some(entry) = self.entries.get(position)
+                && let Some([key, .., cell]) =
+                    self.values.get(first..first.wrapping_add(self.width))
+            {
+                read ^=
+                    entry.key ^ u16::from(matches!(key, Value::Null) ^ matches!(cell, Value::Null));
+            }
+        }
+        core::hint::black_box(read);
+    }
+
+    /// What the index has of an entry.
+    fn link_to(&self, hash: i32, position: usize) -> u32 {
+        (spread(hash) & !(self.index.len() - 1) | (position + 1)) as u32
+    }
+
+    /// The position of the entry that a link leads to.
+    fn linked(&self, link: u32) -> usize {
+        (link as usize & (self.index.len() - 1)) - 1
     }
 
     /// The positions of all keys with this hash.
@@ -128,79 +241,87 @@ impl Table {
         let places =
             (0..self.index.len()).map(move |n| (spread(hash) & mask).wrapping_add(n) & mask);
         let found = places.map(|at| self.index[at]).take_while(|place| *place != EMPTY);
-        let positions = found.map(|place| place as usize - 1);
+        let positions = found.map(|place| self.linked(place));
         positions.filter(move |position| self.entries[*position].hash == hash)
     }
 
     /// The key at a position.
-    #[inline]
+    #[inline(always)]
     pub(super) fn key(&self, position: usize) -> &[Value] {
         &self.values[position * self.width..][..usize::from(self.entries[position].key)]
     }
 
+    /// Where the row at a position begins among the values.
+    #[inline(always)]
+    fn start(&self, position: usize) -> usize {
+        position * self.width + usize::from(self.entries[position].key)
+    }
+
     /// The row at a position.
-    #[inline]
+    #[inline(always)]
     pub(super) fn row(&self, position: usize) -> &[Value] {
-        let Entry { key, end, .. } = self.entries[position];
-        &self.values[position * self.width..][usize::from(key)..usize::from(end)]
+        &self.values[self.start(position)..][..self.cells]
     }
 
     /// A cell of the row at a position.
-    #[inline]
+    #[inline(always)]
     pub(super) fn cell(&self, position: usize, slot: u16) -> &Value {
-        let at = usize::from(self.entries[position].key) + usize::from(slot);
-        &self.values[position * self.width + at]
+        &self.values[self.start(position) + usize::from(slot)]
     }
 
     /// A cell of the row at a position, to be changed.
-    #[inline]
+    #[inline(always)]
     pub(super) fn cell_mut(&mut self, position: usize, slot: u16) -> &mut Value {
-        let Entry { key, len, .. } = &mut self.entries[position];
-        *len = 0;
-        &mut self.values[position * self.width + usize::from(*key) + usize::from(slot)]
+        let at = self.start(position) + usize::from(slot);
+        self.entries[position].len = 0;
+        &mut self.values[at]
     }
 
     /// The row at a position, to be changed.
-    #[inline]
     pub(super) fn row_mut(&mut self, position: usize) -> &mut [Value] {
-        let Entry { key, end, len, .. } = &mut self.entries[position];
-        *len = 0;
-        &mut self.values[position * self.width..][usize::from(*key)..usize::from(*end)]
+        let start = self.start(position);
+        self.entries[position].len = 0;
+        &mut self.values[start..][..self.cells]
     }
 
-    /// All keys and rows, in no particular order.
-    pub(super) fn entries(&self) -> impl Iterator<Item = (&[Value], &[Value])> {
-        (0..self.len()).map(|position| (self.key(position), self.row(position)))
+    /// All keys and rows with their groups, in no particular order.
+    pub(super) fn entries(&self) -> impl Iterator<Item = (u16, &[Value], &[Value])> {
+        (0..self.len()).map(|at| (self.group(at), self.key(at), self.row(at)))
     }
 
-    /// Adds a key that is not there, with a row of `cells` nulls. Returns its position.
-    pub(super) fn insert(&mut self, hash: i32, key: &[Value], cells: u16) -> usize {
-        let width = key.len() + usize::from(cells);
-        reserve(&mut self.values, width.max(self.width));
+    /// The rows of a group, in no particular order.
+    pub(super) fn rows_of(&mut self, group: u16) -> impl Iterator<Item = &[Value]> {
+        self.list();
+        self.groups[usize::from(group)].order.iter().map(|(_, at)| self.row(*at as usize))
+    }
+
+    /// Adds a key that is not there, with a row of nulls. Returns its position.
+    pub(super) fn insert(&mut self, (hash, group): (i32, u16), key: &[Value]) -> usize {
         self.values.extend_from_slice(key);
-        self.values.resize(self.values.len() + usize::from(cells), Value::Null);
-        self.push(hash, key.len(), (0, 0))
+        self.values.extend(core::iter::repeat_with(|| Value::Null).take(self.cells));
+        self.push(Entry { hash, group, key: key.len() as u16, from: 0, len: 0 });
+        self.len() - 1
     }
 
-    /// Makes an entry of the last values: `key` of them are the key, the rest is its row. Returns
-    /// its position.
-    fn push(&mut self, hash: i32, key: usize, (from, len): (u32, u32)) -> usize {
-        let position = self.len();
-        let end = self.values.len() - position * self.width;
+    /// Adds the entry of the last values, which may be more or fewer than those of others.
+    fn push(&mut self, entry: Entry) {
+        let (position, end) = (self.len(), usize::from(entry.key) + self.cells);
         match position {
             0 => self.width = end,
             _ if end > self.width => self.widen(end),
             _ if end < self.width => self.values.resize((position + 1) * self.width, Value::Null),
             _ => {}
         }
-        reserve(&mut self.entries, 1);
-        self.entries.push(Entry { hash, key: key as u16, end: end as u16, from, len });
-        if self.index.len() < 2 * self.len() {
-            self.reindex();
-        } else {
-            self.link(hash, position);
-        }
-        position
+        self.make_room(1);
+        self.add(entry);
+    }
+
+    /// Adds an entry whose values are in their place, and for which the index has room.
+    #[inline(always)]
+    fn add(&mut self, entry: Entry) {
+        self.groups[usize::from(entry.group)].keys += 1;
+        self.link(entry.hash, self.len());
+        self.entries.push(entry);
     }
 
     /// Gives all entries more room.
@@ -222,38 +343,43 @@ impl Table {
         while self.index[at] != EMPTY {
             at = (at + 1) & mask;
         }
-        self.index[at] = position as u32 + 1;
+        self.index[at] = self.link_to(hash, position);
     }
 
-    fn reindex(&mut self) {
-        let room = (2 * self.entries.len()).next_power_of_two().max(8);
-        self.index.clear();
-        self.index.resize(room, EMPTY);
-        for position in 0..self.entries.len() {
-            self.link(self.entries[position].hash, position);
+    /// Makes room for more entries.
+    fn make_room(&mut self, more: usize) {
+        self.entries.reserve(more);
+        let room = 2 * (self.len() + more);
+        if self.index.len() < room {
+            self.index = vec![EMPTY; room.next_power_of_two().max(8)];
+            (0..self.len()).for_each(|position| self.link(self.entries[position].hash, position));
         }
     }
 
     /// Removes the entry at a position and returns its hash and key.
     pub(super) fn remove(&mut self, position: usize) -> (i32, Vec<Value>) {
-        self.unlink(position);
+        let (hash, key) = (self.entries[position].hash, self.key(position).to_vec());
         let last = self.len() - 1;
+        self.unlink(position);
         if position != last {
             let place = self.place(last);
-            self.index[place] = position as u32 + 1;
-        }
-        let (hash, key) = (self.entries[position].hash, self.key(position).to_vec());
-        if last == 0 {
-            // Its memory was for those that are gone.
-            *self = Table::default();
-            return (hash, key);
+            self.index[place] = self.link_to(self.entries[last].hash, position);
         }
         for at in 0..self.width {
             self.values.swap(position * self.width + at, last * self.width + at);
         }
         self.values.truncate(last * self.width);
-        self.sorted.clear();
-        self.entries.swap_remove(position);
+        self.groups[usize::from(self.entries[last].group)].stale = true;
+        let members = &mut self.groups[usize::from(self.entries.swap_remove(position).group)];
+        (members.keys, members.stale) = (members.keys - 1, true);
+        (self.listed, self.stale) = (self.listed.min(last), true);
+        if 8 * last + 64 < self.entries.capacity() {
+            // Its memory was for those that are gone.
+            self.entries.shrink_to_fit();
+            self.values.shrink_to_fit();
+            self.index = Vec::new();
+            self.make_room(0);
+        }
         (hash, key)
     }
 
@@ -261,7 +387,7 @@ impl Table {
     fn place(&self, position: usize) -> usize {
         let mask = self.index.len() - 1;
         let mut at = spread(self.entries[position].hash) & mask;
-        while self.index[at] != position as u32 + 1 {
+        while self.linked(self.index[at]) != position {
             at = (at + 1) & mask;
         }
         at
@@ -273,7 +399,7 @@ impl Table {
         let mut hole = self.place(position);
         let mut at = (hole + 1) & mask;
         while self.index[at] != EMPTY {
-            let home = spread(self.entries[self.index[at] as usize - 1].hash) & mask;
+            let home = spread(self.entries[self.linked(self.index[at])].hash) & mask;
             if at.wrapping_sub(home) & mask >= at.wrapping_sub(hole) & mask {
                 self.index[hole] = self.index[at];
                 hole = at;
@@ -283,33 +409,64 @@ impl Table {
         self.index[hole] = EMPTY;
     }
 
-    /// Brings the order by key up to date.
-    pub(super) fn sort(&mut self) {
-        let (mut sorted, len) = (core::mem::take(&mut self.sorted), self.len());
-        let known = sorted.len();
-        if len - known > known / 8 + 1 {
-            sorted.reserve_exact(len - known);
-            sorted.extend(known as u32..len as u32);
-            // Keys are unique: no two are equal, so stability does not matter.
-            sorted.sort_by(|a, b| self.key(*a as usize).cmp(self.key(*b as usize)));
-        } else {
-            for new in known..len {
-                let place = sorted.partition_point(|at| self.key(*at as usize) < self.key(new));
-                sorted.insert(place, new as u32);
+    /// Lists all entries in their groups.
+    fn list(&mut self) {
+        let stale = core::mem::take(&mut self.stale);
+        if stale {
+            for members in self.groups.iter_mut().filter(|members| members.stale) {
+                members.order.clear();
+                members.sorted = 0;
             }
         }
-        self.sorted = sorted;
+        for position in if stale { 0 } else { self.listed }..self.len() {
+            let group = usize::from(self.entries[position].group);
+            if self.groups[group].stale || position >= self.listed {
+                let member = (rank(self.key(position)), position as u32);
+                self.groups[group].order.push(member);
+            }
+        }
+        if stale {
+            self.groups.iter_mut().for_each(|members| members.stale = false);
+        }
+        self.listed = self.len();
     }
 
-    /// Appends the canonical encoding to `out`, which is empty. `last` is the one that was made or
-    /// taken in before, if there was one: what has not changed is copied from it.
-    pub(super) fn encode(&mut self, last: &[u8], out: &mut Vec<u8>) {
-        self.sort();
-        out.reserve(last.len().max(16 + self.len() * 40));
-        out.extend_from_slice(&(self.len() as u32).to_le_bytes());
+    #[inline(never)]
+    fn compare(&self, one: usize, other: usize) -> Ordering {
+        compare_keys(self.key(one), self.key(other))
+    }
+
+    /// Brings the order of a group's keys up to date.
+    fn sort(&mut self, group: usize) {
+        self.list();
+        let Members { order, sorted, .. } = &mut self.groups[group];
+        let (mut order, known) = (core::mem::take(order), *sorted);
+        let compare = |a: &(u32, u32), b: &(u32, u32)| {
+            a.0.cmp(&b.0).then_with(|| self.compare(a.1 as usize, b.1 as usize))
+        };
+        if order.len() - known > 32 {
+            // Keys are unique, so stability does not matter; this sort finds what is in order.
+            order.sort_by(compare);
+        } else {
+            for new in known..order.len() {
+                let own = order[new];
+                let place = order[..new].partition_point(|other| compare(other, &own).is_lt());
+                order.copy_within(place..new, place + 1);
+                order[place] = own;
+            }
+        }
+        (self.groups[group].sorted, self.groups[group].order) = (order.len(), order);
+    }
+
+    /// Appends the canonical encoding of a group to `out`, which is empty. `last` is the one that
+    /// was made or taken in before, if there was one: what has not changed is copied from it.
+    pub(super) fn encode(&mut self, group: u16, last: &[u8], out: &mut Vec<u8>) {
+        self.sort(group.into());
+        let Members { keys, order, .. } = &self.groups[usize::from(group)];
+        out.extend_from_slice(&keys.to_le_bytes());
         // Neighbours that were neighbours before are copied together.
         let mut run = 0..0;
-        for at in &self.sorted {
+        for (_, at) in order {
             let entry = &mut self.entries[*at as usize];
             let last_from = entry.from as usize;
             let changed = entry.len == 0;
@@ -319,7 +476,8 @@ impl Table {
             }
             let from = out.len() + run.len();
             if changed {
-                let values = &self.values[*at as usize * self.width..][..usize::from(entry.end)];
+                let values = &self.values[*at as usize * self.width..]
+                    [..usize::from(entry.key) + self.cells];
                 let (key, row) = values.split_at(usize::from(entry.key));
                 encode_values(key, out);
                 encode_values(row, out);
@@ -334,8 +492,8 @@ impl Table {
     }
 }
 
-/// Java's hashes of a group agree modulo the number of groups: the index needs other bits.
+/// Neighbouring keys have neighbouring hashes: in the product all bits depend on all.
 #[inline]
 const fn spread(hash: i32) -> usize {
-    ((hash as u32).wrapping_mul(0x9e37_79b1) >> 7) as usize
+    ((hash as u32 as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) as usize
 }

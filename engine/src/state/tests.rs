@@ -12,7 +12,7 @@ use crate::api::java;
 use crate::api::keys::KeyGroups;
 use crate::api::state::ValueState;
 use crate::api::time::TimeDomain;
-use crate::api::value::Value;
+use crate::api::value::{Value, fingerprint, rank};
 use crate::model::ids::KeyGroup;
 
 const GROUPS: u16 = 4;
@@ -190,6 +190,28 @@ fn values() -> impl Strategy<Value = Value> {
     leaf.prop_recursive(2, 8, 3, list)
 }
 
+fn keys() -> impl Strategy<Value = Vec<Value>> {
+    let text = prop::collection::vec(prop::sample::select(vec!['\0', 'b', 'c', 'é']), 0..6);
+    let text = text.prop_map(|letters| letters.into_iter().collect::<alloc::string::String>());
+    let value =
+        prop_oneof![values(), any::<i64>().prop_map(Value::Int), text.prop_map(Value::from)];
+    prop::collection::vec(value, 1..3)
+}
+
+#[test]
+fn many_keys_go_and_the_others_stay() {
+    let mut state = state();
+    let key = |number: i64| [Value::Int(number)];
+    (0..2_000).for_each(|number| state.load(&key(number), vec![number.into()]));
+    state.snapshot();
+    let stays = |number: &i64| number % 100 == 0;
+    assert!((0..2_000).filter(|number| !stays(number)).all(|number| state.unload(&key(number))));
+    let mut fresh = self::state();
+    (0..2_000).filter(stays).for_each(|number| fresh.load(&key(number), vec![number.into()]));
+    assert!((0..2_000).all(|number| state.row(&key(number)) == fresh.row(&key(number))));
+    assert_eq!(state.snapshot(), fresh.snapshot());
+}
+
 #[derive(Clone, Debug)]
 enum Step {
     Put(u8, u16, i64),
@@ -216,6 +238,39 @@ proptest! {
     fn equality_is_that_of_the_order(a in values(), b in values()) {
         prop_assert_eq!(a == b, a.cmp(&b).is_eq());
         prop_assert!(a == a.clone());
+        let prints = [&a, &b].map(|value| fingerprint(core::slice::from_ref(value)));
+        prop_assert_eq!(a == b, prints[0] == prints[1]);
+    }
+
+    /// Sorting by rank first gives the order of keys.
+    #[test]
+    fn a_lower_key_has_no_higher_rank(a in keys(), b in keys()) {
+        let (low, high) = if a < b { (a, b) } else { (b, a) };
+        prop_assert!(rank(&low) <= rank(&high), "{low:?} {high:?}");
+    }
+
+    /// A restore replaces what a group has, and leaves the other groups alone.
+    #[test]
+    fn a_restored_group_replaces_its_rows(old in prop::collection::vec(keys(), 0..90),
+        new in prop::collection::vec(keys(), 0..90)) {
+        let filled = |keys: &[Vec<Value>], value: i64| {
+            let mut state = state();
+            keys.iter().for_each(|key| state.load(key, vec![value.into()]));
+            state
+        };
+        let (mut state, restored) = (filled(&old, 1), filled(&new, 2).snapshot());
+        let mut expected = state.snapshot();
+        for group in restored.iter().step_by(2) {
+            prop_assert!(state.restore(group));
+            expected.retain(|other| other.group != group.group);
+            super::insert_group(&mut expected, group.clone());
+        }
+        // Writing each row again makes the encodings from the rows.
+        for (_, key) in state.names().collect::<Vec<_>>() {
+            let row = state.row(&key).unwrap().to_vec();
+            state.load(&key, row);
+        }
+        prop_assert_eq!(state.snapshot(), expected);
     }
 
     /// Whatever happens, state is what an ordered map of the same steps says, through snapshots,

@@ -106,21 +106,18 @@ impl KeyedState {
         }
     }
 
-    /// The first key with this hash that has a timer at this time: its group and position.
-    fn holder(&self, at: &Value, hash: i32) -> Option<(usize, usize)> {
-        let slot = usize::from(self.timers_cell()?);
-        let group = usize::from(self.all.of(hash).checked_sub(self.first)?);
-        let rows = &self.groups.get(group)?.rows;
-        let holds = |position: &usize| times(&rows.row(*position)[slot]).contains(at);
-        let first = rows.with_hash(hash).filter(holds).min_by_key(|position| rows.key(*position));
-        Some((group, first?))
+    /// The position of the first key with this hash that has a timer at this time.
+    fn holder(&self, at: &Value, hash: i32) -> Option<usize> {
+        let (slot, rows) = (self.timers_cell()?, &self.rows);
+        let holds = |position: &usize| times(rows.cell(*position, slot)).contains(at);
+        rows.with_hash(hash).filter(holds).min_by_key(|position| rows.key(*position))
     }
 
     /// Sets a timer of the current key, or deletes it. False if no timers are declared.
     pub fn change_timer(&mut self, domain: TimeDomain, at: i64, adds: bool) -> bool {
         let Some(slot) = self.timers_cell() else { return false };
         self.index_timers();
-        let key = self.position.map(|position| self.groups[self.at].rows.key(position));
+        let key = self.position.map(|position| self.rows.key(position));
         let hash = java::deep_hash_code(key.unwrap_or(&self.key).iter());
         let time = value(domain, at);
         self.update(slot, &mut |cell| _ = change(cell, time.clone(), adds));
@@ -153,8 +150,8 @@ impl KeyedState {
                 return None;
             }
             let holder = self.holder(&value(domain, at), hash);
-            if let Some((group, position)) = holder {
-                let key = self.groups[group].rows.key(position).to_vec();
+            if let Some(position) = holder {
+                let key = self.rows.key(position).to_vec();
                 self.select(hash, &key);
                 self.change_timer(domain, at, false);
                 return Some((at, key));
@@ -165,9 +162,9 @@ impl KeyedState {
 
     fn index_timers(&mut self) {
         let Some(Timers { slot, due: due @ None }) = &mut self.timers else { return };
-        let rows = self.groups.iter().flat_map(|group| group.rows.entries());
+        let rows = self.rows.entries();
         *due = Some(
-            rows.flat_map(|(key, row)| {
+            rows.flat_map(|(_, key, row)| {
                 let all = times(&row[usize::from(*slot)]).iter().filter_map(read);
                 all.map(|(domain, at)| (domain, at, java::deep_hash_code(key.iter())))
             })

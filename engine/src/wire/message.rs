@@ -36,7 +36,7 @@ use smol_str::SmolStr;
 use stormglass_sim::node::Lane;
 use stormglass_sim::time::Instant;
 
-use crate::api::tuple::{Batch, Head};
+use crate::api::tuple::{Batch, Head, OpenBatch};
 use crate::api::value::Value;
 use crate::message::acking::Acks;
 use crate::message::{Credit, Data, Message};
@@ -180,16 +180,12 @@ fn read_data<P: ThriftProtocol>(from: &mut &[u8]) -> Option<Data> {
             (7, List) => {
                 let (Struct, len) = P::read_list(from)? else { return None };
                 // A tuple has several bytes.
-                let room = len.min(from.len() / 4);
-                data.batch = if len == 0 {
-                    Batch::default()
-                } else {
-                    Batch::with_capacity(room, 1, to_bolt)
-                };
+                let mut batch = OpenBatch::with_capacity(len.min(from.len() / 4), 1);
                 let mut rest = *from;
                 for _ in 0..len {
-                    data.batch.push_read(|values| read_tuple::<P>(&mut rest, values))?;
+                    batch.push_read(|values| read_tuple::<P>(&mut rest, values))?;
                 }
+                data.batch = batch.close(to_bolt);
                 *from = rest;
             }
             (8, Binary) => data.barrier = Some(Barrier::decode(P::read_bytes(from)?)?),

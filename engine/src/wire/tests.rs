@@ -7,7 +7,7 @@ use stormglass_sim::time::Instant;
 
 use super::frame::{self, Number};
 use super::settings::{Compression, WireFault, WireProtocol, WireSettings};
-use crate::api::tuple::{Batch, Head};
+use crate::api::tuple::{Head, OpenBatch};
 use crate::api::value::Value;
 use crate::message::acking::{Ack, Acks};
 use crate::message::{Credit, Data, Message};
@@ -42,7 +42,7 @@ fn data(to_bolt: bool) -> Data {
         &[list, Value::from("a string that is too long to be kept in its place")],
         &[],
     ];
-    let mut batch = Batch::with_capacity(1, 1, to_bolt);
+    let mut batch = OpenBatch::default();
     for (at, values) in (0..).zip(rows.iter().cycle().take(40)) {
         let head = Head {
             root: Root(u64::MAX - at),
@@ -60,7 +60,7 @@ fn data(to_bolt: bool) -> Data {
         generation: Generation(9),
         from: TaskId(1),
         to: TaskId(u16::MAX),
-        batch,
+        batch: batch.close(to_bolt),
         barrier: Some(Barrier { checkpoint, kind, base: None, pace: Pace::Overtakes }),
         credits: vec![credit; 2],
         lane: Lane(7),

@@ -6,16 +6,16 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::{Instant, Span};
 
-use crate::api::component::{Bolt, FoundRow, Outcome};
+use crate::api::component::{Bolt, Collector, FoundRow, Outcome};
 use crate::api::stream::Stream;
 use crate::api::time::{TimeDomain, Timer};
 use crate::api::topology::{Component, Grouping};
-use crate::api::tuple::Tuple;
+use crate::api::tuple::{Head, MessageId, Tuple};
 use crate::api::value::Value;
 use crate::event_time::clock::{Clock, Mark};
 use crate::message::Data;
 use crate::message::table::LookUpAnswer;
-use crate::model::ids::{Child, KeyGroup, Root, StreamId, TaskId, Tree};
+use crate::model::ids::{Child, KeyGroup, Root, TaskId, Tree};
 use crate::observation::Observation;
 use crate::planted::PlantedBug;
 use crate::state::{Key, KeyedState};
@@ -109,6 +109,7 @@ impl BoltTask {
     }
 
     /// Executes the tuples of a batch.
+    #[inline(never)]
     pub(crate) fn execute(
         &mut self,
         task: TaskId,
@@ -121,57 +122,54 @@ impl BoltTask {
         let emitter = cluster.topology.component_of(data.from);
         let (from, source, generation) = (data.from, emitter.id, env.generation);
         let States { keyed, operator, clock, .. } = &mut self.states;
+        if let Some(keyed) = keyed {
+            keyed.prefetch(data.batch.heads().map(|(head, _)| head.hash));
+        }
         let states = (keyed.as_mut().map(Arc::make_mut), operator.as_mut());
         let rows = self.reads.as_mut().map_or_else(Vec::new, |reads| reads.take());
-        let mut rows = rows.chunks(component.reads.len().max(1));
+        let (reads, mut rows) = (!rows.is_empty(), rows.chunks(component.reads.len().max(1)));
         let mut cx = Emitter::new((task, component), states, outbox, env);
         if let Some(clock) = clock {
             cx.set_watermark(clock.now());
         }
-        // The stream that the last tuple came on: a batch is mostly of one.
-        let mut last: Option<(StreamId, &Stream, usize)> = None;
-        for (head, values) in data.batch.iter() {
-            let (root, child) = (head.root, head.child);
-            let (_, stream, input) = match last {
-                Some(last) if last.0 == head.stream => last,
-                _ => {
-                    let input = component.input(source, head.stream);
-                    let input = input.expect("only what a component subscribes to is sent to it");
-                    (head.stream, &emitter.streams[usize::from(head.stream.0)], input)
+        for (stream, of_stream) in data.batch.by_stream() {
+            let input = component.input(source, stream);
+            let input = input.expect("only what a component subscribes to is sent to it");
+            if let Some(clock) = clock.as_mut().filter(|_| emitter.timing.stream == Some(stream)) {
+                for (head, values) in of_stream {
+                    cx.found = rows.next().unwrap_or_default();
+                    let mark = (from, Mark::of(&values[0]));
+                    if advance(&mut *self.bolt, clock, head, mark, &mut cx).is_err() {
+                        return failed(task, &mut cx);
+                    }
                 }
-            };
-            last = Some((head.stream, stream, input));
-            cx.found = rows.next().unwrap_or_default();
-            let grouping = &component.inputs[input].grouping;
-            if let Some(clock) =
-                clock.as_mut().filter(|_| emitter.timing.stream == Some(head.stream))
-            {
-                let group = None;
-                cx.begin_time(root, child);
-                cx.env.note(Observation::Executed { task, from, generation, root, child, group });
-                cx.outbox.follow(head.tree);
-                if advance(&mut *self.bolt, clock, (from, Mark::of(&values[0])), &mut cx).is_err() {
-                    return failed(task, &mut cx);
-                }
-                cx.outbox.executed(head, from);
                 continue;
             }
-            cx.begin(root, child, matches!(grouping, Grouping::All));
-            let key = &mut self.key;
-            let group = cx.state().map(|state| select(state, head.hash, grouping, values, key));
-            cx.env.note(Observation::Executed { task, from, generation, root, child, group });
-            let (fields, stream) = (&stream.fields, &stream.name);
-            let id = cx.take(head);
-            let tuple = Tuple { values, fields, source, stream, input, root, id };
-            let outcome = self.bolt.execute(&tuple, &mut cx);
-            let unused = cx.unused();
-            if unused != 0 && !cx.is_open() {
-                cx.env.note(Observation::Ended { task, generation, root, unused });
+            let grouping = &component.inputs[input].grouping;
+            let broadcast = matches!(grouping, Grouping::All);
+            let Stream { fields, name: stream, .. } = &emitter.streams[usize::from(stream.0)];
+            let (root, id) = (Root(0), MessageId::default());
+            let mut tuple = Tuple { values: &[], fields, source, stream, input, root, id };
+            for (head, values) in of_stream {
+                let (root, child) = (head.root, head.child);
+                if reads {
+                    cx.found = rows.next().unwrap_or_default();
+                }
+                cx.begin(root, child, broadcast);
+                let key = &mut self.key;
+                let group = cx.state().map(|state| select(state, head.hash, grouping, values, key));
+                cx.env.note(Observation::Executed { task, from, generation, root, child, group });
+                (tuple.values, tuple.root, tuple.id) = (values, root, cx.take(head));
+                let outcome = self.bolt.execute(&tuple, &mut cx);
+                let unused = cx.unused();
+                if unused != 0 && !cx.is_open() {
+                    cx.env.note(Observation::Ended { task, generation, root, unused });
+                }
+                if outcome.is_err() || cx.has_failed() {
+                    return failed(task, &mut cx);
+                }
+                cx.executed(head, from);
             }
-            if outcome.is_err() || cx.has_failed() {
-                return failed(task, &mut cx);
-            }
-            cx.executed(head, from);
         }
         env.tell();
         Ok(())
@@ -188,12 +186,19 @@ fn failed(task: TaskId, cx: &mut Emitter) -> Result<(), Failed> {
 
 /// Event time came from a task: calls the timers that it has reached, then passes it on. What they
 /// emit must not be late for those who get it.
+#[inline(never)]
 fn advance(
     bolt: &mut dyn Bolt,
     clock: &mut Clock,
+    head: &Head,
     (from, mark): (TaskId, Mark),
     cx: &mut Emitter,
 ) -> Outcome {
+    let (task, generation, group) = (cx.task(), cx.env.generation, None);
+    let Head { root, child, tree, .. } = *head;
+    cx.begin_time(root, child);
+    cx.env.note(Observation::Executed { task, from, generation, root, child, group });
+    cx.outbox.follow(tree);
     let (now, status) = clock.hear(from, mark, |bug| cx.env.cx.bug(bug));
     cx.keep_clock(clock);
     if let Some(now) = now {
@@ -209,11 +214,12 @@ fn advance(
         }
     }
     status.into_iter().for_each(|status| cx.mark(status));
+    cx.outbox.executed(head, from);
     Ok(())
 }
 
 /// Makes the key of a tuple the current one.
-#[inline]
+#[inline(always)]
 fn select(
     state: &mut KeyedState,
     hash: i32,
@@ -224,10 +230,17 @@ fn select(
     let Grouping::Fields(fields) = grouping else {
         unreachable!("the builder checks that inputs of keyed components are fields-grouped")
     };
-    if let [field] = *fields.as_slice() {
-        return state.select(hash, core::slice::from_ref(&values[usize::from(field)]));
-    }
-    scratch.clear();
-    scratch.extend(fields.iter().map(|at| values[usize::from(*at)].clone()));
-    state.select(hash, scratch)
+    let key = match *fields.as_slice() {
+        [field] => core::slice::from_ref(&values[usize::from(field)]),
+        _ => gather(fields, values, scratch),
+    };
+    state.select(hash, key)
+}
+
+/// Puts a key of several fields together.
+#[inline(never)]
+fn gather<'a>(fields: &[u16], values: &[Value], key: &'a mut Key) -> &'a [Value] {
+    key.clear();
+    key.extend(fields.iter().map(|at| values[usize::from(*at)].clone()));
+    key
 }

@@ -45,6 +45,11 @@ pub(crate) struct Emitter<'a, 'b, 'c> {
     highest: Option<i64>,
     /// Whether acking follows tuples.
     follows: bool,
+    /// The declared streams, one bit each; streams from 15 on share a bit.
+    streams: u16,
+    /// Number of fields of the default stream, if that is the first one and has no event time;
+    /// otherwise more than any tuple has.
+    plain_arity: usize,
     /// Of a spout that declares it: the state of the partition that is read.
     pub(crate) remembered: Option<Value>,
     /// What the tuple reads of other components: by declaration, the row.
@@ -55,23 +60,27 @@ pub(crate) struct Emitter<'a, 'b, 'c> {
 const UNFOLLOWED: u32 = 1 << 20;
 
 /// The execution of one input.
+///
+/// The order of the fields is fixed. Otherwise all zeros are written together, in pieces that
+/// overlap, and the processor stalls when it reads one of them back.
+#[repr(C)]
 struct Execution {
     root: Root,
     parent: Child,
-    /// Every task gets this tuple: broadcast state may be written, and there is no key.
-    broadcast: bool,
     /// The number of the next emission, and how far the one after it is.
     next: (u32, u32),
     /// The streams that got a tuple, one bit each; streams from 15 on share a bit.
     used: u16,
-    /// Those of them that got a tuple which nobody follows, and the number of such tuples.
+    /// Every task gets this tuple: broadcast state may be written, and there is no key.
+    broadcast: bool,
+    /// What the bolt has said of the tuple that is executed.
+    verdict: Option<TreeVerdict>,
+    /// The number of that tuple; 0 if it is none.
+    number: u64,
+    /// The streams that got a tuple which nobody follows, and the number of such tuples.
     unfollowed: (u16, u32),
     /// What the wall clock has shown, if it was asked.
     clock: Option<i64>,
-    /// The number of the tuple that is executed; 0 if it is none.
-    number: u64,
-    /// What the bolt has said of that tuple.
-    verdict: Option<TreeVerdict>,
 }
 
 impl Execution {
@@ -93,7 +102,11 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         let input = Execution::of(Root(0), Child::ROOT, false);
         let time = component.timing.source.map(|(stream, field, _)| (stream, field));
         let follows = env.cluster.recovery.follows();
+        let declared = component.streams.len() - usize::from(component.timing.stream.is_some());
+        let is_plain = component.default_stream == Some(StreamId(0)) && time.is_none();
         Emitter {
+            plain_arity: if is_plain { component.streams[0].fields.0.len() } else { usize::MAX },
+            streams: ((1u32 << declared.min(16)) - 1) as u16,
             env,
             outbox,
             component,
@@ -254,21 +267,21 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         self.keyed.as_deref_mut().filter(|_| !self.input.broadcast)
     }
 
+    #[inline(never)]
+    fn emit_on(&mut self, stream: StreamId, values: &[Value]) {
+        let child = self.step(stream, values);
+        self.outbox.emit(stream, self.input.root, child, values, self.env);
+    }
+
     /// Takes the next place in the tree, and marks the stream.
     ///
     /// # Panics
     /// If the values are not as many as the stream has fields (Storm refuses that, too).
     #[inline(always)]
     fn step(&mut self, stream: StreamId, values: &[Value]) -> Child {
-        let declared = &self.component.streams[usize::from(stream.0)];
-        assert!(
-            declared.fields.0.len() == values.len(),
-            "component `{}` emitted {} values on stream `{}`, which has {} fields",
-            self.component.name,
-            values.len(),
-            declared.name,
-            declared.fields.0.len(),
-        );
+        if self.component.streams[usize::from(stream.0)].fields.0.len() != values.len() {
+            self.wrong_arity(stream, values.len());
+        }
         self.input.used |= 1 << stream.0.min(15);
         if let Some((_, field)) = self.time.filter(|(of, _)| *of == stream) {
             self.highest = self.highest.max(values[usize::from(field)].as_int());
@@ -277,6 +290,18 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
             true => self.step_unfollowed(stream),
             false => self.next_child(),
         }
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn wrong_arity(&self, stream: StreamId, values: usize) -> ! {
+        let declared = &self.component.streams[usize::from(stream.0)];
+        panic!(
+            "component `{}` emitted {values} values on stream `{}`, which has {} fields",
+            self.component.name,
+            declared.name,
+            declared.fields.0.len(),
+        )
     }
 
     #[inline]
@@ -296,6 +321,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         }
     }
 
+    #[inline(never)]
     fn stream(&self, name: &str) -> StreamId {
         match self.component.stream_id(name) {
             Some(stream) => stream,
@@ -318,14 +344,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
     /// The declared streams that got no tuple, as bits.
     #[inline]
     pub(crate) fn unused(&self) -> u16 {
-        self.streams_without(self.input.used & !self.input.unfollowed.0)
-    }
-
-    #[inline]
-    fn streams_without(&self, used: u16) -> u16 {
-        let Component { streams, timing, .. } = self.component;
-        let all = (1u32 << (streams.len() - usize::from(timing.stream.is_some())).min(16)) - 1;
-        all as u16 & !used
+        self.streams & !(self.input.used & !self.input.unfollowed.0)
     }
 
     /// Notes what the input's user code was answered to a question about time or chance.
@@ -335,17 +354,24 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
     }
 }
 
+#[cold]
+#[inline(never)]
+fn expires(state: &str, remedy: &str) -> ! {
+    panic!("state `{state}` expires: {remedy}")
+}
+
 impl Collector for Emitter<'_, '_, '_> {
     fn emit(&mut self, values: &[Value]) {
-        let default = self.component.default_stream;
-        let stream = default.unwrap_or_else(|| self.stream(DEFAULT_STREAM));
-        let child = self.step(stream, values);
-        self.outbox.emit(stream, self.input.root, child, values, self.env);
+        if self.plain_arity != values.len() || self.follows && self.outbox.is_unfollowed() {
+            let default = self.component.default_stream;
+            return self.emit_on(default.unwrap_or_else(|| self.stream(DEFAULT_STREAM)), values);
+        }
+        self.input.used |= 1;
+        let child = self.next_child();
+        self.outbox.emit(StreamId(0), self.input.root, child, values, self.env);
     }
     fn emit_to(&mut self, stream: &str, values: &[Value]) {
-        let stream = self.stream(stream);
-        let child = self.step(stream, values);
-        self.outbox.emit(stream, self.input.root, child, values, self.env);
+        self.emit_on(self.stream(stream), values);
     }
     fn emit_direct(&mut self, task: TaskId, stream: &str, values: &[Value]) {
         let stream = self.stream(stream);
@@ -381,11 +407,15 @@ impl SpoutContext for Emitter<'_, '_, '_> {
 
 impl BoltContext for Emitter<'_, '_, '_> {
     fn get(&self, state: ValueState) -> Option<&Value> {
-        assert!(state.ttl.is_none(), "state `{}` expires: read it by its own get", state.name);
+        if state.ttl.is_some() {
+            expires(state.name, "read it by its own get");
+        }
         self.keyed.as_deref().filter(|_| !self.input.broadcast)?.get(state.slot)
     }
     fn put(&mut self, state: ValueState, value: Value) {
-        assert!(state.ttl.is_none(), "state `{}` expires: write it by its own put", state.name);
+        if state.ttl.is_some() {
+            expires(state.name, "write it by its own put");
+        }
         match self.state() {
             Some(keyed) => keyed.put(state.slot, value),
             None => self.no_keyed_state(state.name),
@@ -464,7 +494,7 @@ impl BoltContext for Emitter<'_, '_, '_> {
             self.outbox.unacked.release(number)
         {
             let (task, generation, root) = (self.task, self.env.generation, head.root);
-            let unused = self.streams_without(used);
+            let unused = self.streams & !used;
             if unused != 0 {
                 self.env.note(Observation::Ended { task, generation, root, unused });
             }

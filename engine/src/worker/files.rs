@@ -12,11 +12,11 @@ impl Worker {
     /// Takes an answer of a store.
     pub(crate) fn file_message(&mut self, message: Message, cx: &mut Cx) {
         match message {
-            Message::GetDone { task, generation, id, packet, packets, data } => {
+            Message::GetDone(got) => {
                 let Some(job) = &self.job else { return };
                 let deployment = job.deployment.clone();
-                self.with_task(task, generation, cx, |task, env| {
-                    if !task.read(id, (packet, packets), data, &deployment, env) {
+                self.with_task(got.task, got.generation, cx, |task, env| {
+                    if !task.read(got.id, got.packet, got.data.clone(), &deployment, env) {
                         unreadable(task, env);
                     }
                     Ok(())

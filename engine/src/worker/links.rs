@@ -3,6 +3,7 @@
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::mem::discriminant;
 
 use stormglass_sim::node::{ConnId, Lane, NodeId, WriteError};
 use stormglass_sim::time::Span;
@@ -126,6 +127,8 @@ pub(crate) struct Env<'a, 'b> {
     pub(crate) cx: &'a mut Cx<'b>,
     /// Observations of tuples that are not reported yet.
     pub(crate) notes: &'a mut Vec<Observation>,
+    /// Some of them are not executions.
+    pub(crate) mixed: bool,
     pub(crate) links: &'a mut Links,
     pub(crate) cluster: &'a Arc<Cluster>,
     pub(crate) control: &'a mut Option<Link>,
@@ -161,16 +164,34 @@ impl Drop for Env<'_, '_> {
 impl Env<'_, '_> {
     /// Notes an observation of one tuple of a batch. [`Env::tell`] has to follow before any other
     /// observation.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn note(&mut self, observation: Observation) {
-        self.notes.push(observation);
+        self.mixed |= !matches!(observation, Observation::Executed { .. });
+        // Unlike `push`, this builds the observation in its place.
+        self.notes.extend(core::iter::once(observation));
     }
 
     /// Reports the noted observations.
+    #[inline]
     pub(crate) fn tell(&mut self) {
         if !self.notes.is_empty() {
+            self.report_notes();
+        }
+    }
+
+    fn report_notes(&mut self) {
+        if core::mem::take(&mut self.mixed) {
+            let alike = |a: &Observation, b: &Observation| discriminant(a) == discriminant(b);
+            for run in self.notes.chunk_by(alike) {
+                match run[0] {
+                    Observation::Executed { .. } => self.cx.observe_all(run),
+                    _ => run.iter().for_each(|one| self.cx.observe(*one)),
+                }
+            }
+        } else {
             self.cx.observe_all(self.notes);
         }
+        self.notes.clear();
     }
 
     pub(crate) fn place(&self, task: TaskId) -> Place {

@@ -10,7 +10,7 @@ use stormglass_sim::time::{Instant, Span};
 use super::held::HeldTuples;
 use super::links::{Env, Place, at_once};
 use crate::api::topology::{Component, ComponentKind};
-use crate::api::tuple::{Batch, Head};
+use crate::api::tuple::{Batch, Head, OpenBatch};
 use crate::api::value::Value;
 use crate::grouping::{Emitting, FULL_LOAD, Locality, Route, Router};
 use crate::message::acking::Ack;
@@ -71,7 +71,7 @@ pub(crate) struct Outbox {
 struct Channel {
     to: TaskId,
     to_bolt: bool,
-    open: Batch,
+    open: OpenBatch,
     /// Tuples in a full batch.
     full: usize,
     /// The task needs so much time for a tuple that it never gets more than a full batch at once:
@@ -110,7 +110,7 @@ impl Outbox {
                 if *slot == NONE {
                     *slot = channels.len() as u16;
                     let credit = i64::from(flow.credits);
-                    let (open, queue) = (Batch::default(), VecDeque::new());
+                    let (open, queue) = (OpenBatch::default(), VecDeque::new());
                     let (usual, waited) = (0, false);
                     let full = at_once(subscriber.cpu, flow.batch) as usize;
                     let to_bolt = matches!(subscriber.kind, ComponentKind::Bolt(_));
@@ -260,6 +260,26 @@ impl Outbox {
         values: &[Value],
         env: &mut Env,
     ) {
+        // Most components have one subscriber: then the channels are in the order of its tasks.
+        if let [router] = &mut self.routers[..]
+            && router.stream == stream
+            && let Some((index, hash)) = router.route_common(values)
+        {
+            let (arity, tree) = (values.len() as u16, self.tree);
+            return self.add(index, Head { root, child, hash, stream, arity, tree }, values);
+        }
+        self.emit_to_each(root, child, stream, values, env);
+    }
+
+    #[inline(never)]
+    fn emit_to_each(
+        &mut self,
+        root: Root,
+        child: Child,
+        stream: StreamId,
+        values: &[Value],
+        env: &mut Env,
+    ) {
         let head =
             Head { root, child, hash: 0, stream, arity: values.len() as u16, tree: self.tree };
         for at in 0..self.routers.len() {
@@ -268,45 +288,45 @@ impl Outbox {
                 continue;
             }
             match router.route(values) {
-                Route::One(to, hash) => self.add(to, Head { hash, ..head }, values),
+                Route::One(to, hash) => self.add_for(to, Head { hash, ..head }, values),
                 Route::Drawn(to, index) => {
-                    self.add_seldom(to, head, values);
+                    self.add_for(to, head, values);
                     let (task, generation, word) = (self.task, self.generation, index.into());
                     env.note(Observation::Answered { task, generation, word });
                 }
                 Route::Several(targets) => {
-                    targets.into_iter().for_each(|to| self.add_seldom(to, head, values));
+                    targets.into_iter().for_each(|to| self.add_for(to, head, values));
                 }
             }
         }
     }
 
-    #[cold]
-    fn add_seldom(&mut self, to: TaskId, head: Head, values: &[Value]) {
-        self.add(to, head, values);
+    /// Adds a tuple to the open batch for a task.
+    #[inline(never)]
+    fn add_for(&mut self, to: TaskId, head: Head, values: &[Value]) {
+        self.add(self.channel_to[usize::from(to.0) - 1], head, values);
     }
 
     /// Adds a tuple to the open batch of a channel.
     #[inline(always)]
-    fn add(&mut self, to: TaskId, head: Head, values: &[Value]) {
-        let at = self.channel_to[usize::from(to.0) - 1];
-        let channel = &mut self.channels[usize::from(at)];
-        let open = &mut channel.open;
-        if open.is_empty() {
-            self.filling += 1;
-            *open = Batch::with_capacity(channel.usual + 1, values.len(), channel.to_bolt);
-        }
-        open.push(head, values);
-        self.full |= open.len() >= channel.full;
+    fn add(&mut self, at: u16, head: Head, values: &[Value]) {
         if head.tree != Tree::NONE {
-            self.add_edge(&head, to);
+            self.add_edge(head.root, head.child, at);
         }
+        let channel = &mut self.channels[usize::from(at)];
+        if channel.open.is_empty() {
+            self.filling += 1;
+            channel.begin(values.len());
+        }
+        self.full |= channel.open.len() + 1 >= channel.full;
+        channel.open.push(head, values);
     }
 
     /// On its own, because the compiler would compute the edge of each tuple before it asks.
     #[cold]
-    fn add_edge(&mut self, head: &Head, to: TaskId) {
-        self.edges ^= edge(head.root, head.tree, head.child, self.task, to);
+    fn add_edge(&mut self, root: Root, child: Child, channel: u16) {
+        let to = self.channels[usize::from(channel)].to;
+        self.edges ^= edge(root, self.tree, child, self.task, to);
     }
 
     /// Routes one direct emission.
@@ -321,7 +341,7 @@ impl Outbox {
         let takes = |router: &&Router| router.stream == stream && router.takes_direct(to);
         let (arity, tree) = (values.len() as u16, self.tree);
         for _ in 0..self.routers.iter().filter(takes).count() {
-            self.add_seldom(to, Head { root, child, hash: 0, stream, arity, tree }, values);
+            self.add_for(to, Head { root, child, hash: 0, stream, arity, tree }, values);
         }
     }
 
@@ -407,7 +427,7 @@ impl Outbox {
     fn dispatch(&mut self, at: usize, barrier: Option<Barrier>, env: &mut Env) {
         let channel = &mut self.channels[at];
         channel.usual = channel.open.len().max(channel.usual - channel.usual / 8);
-        let mut batch = core::mem::take(&mut channel.open);
+        let mut batch = core::mem::take(&mut channel.open).close(channel.to_bolt);
         self.filling -= u16::from(!batch.is_empty());
         if channel.slow && batch.len() > channel.full {
             let mut pieces = batch.split(channel.full);
@@ -486,6 +506,13 @@ fn holds_back(peer: u16, env: &mut Env) -> bool {
 }
 
 impl Channel {
+    /// Makes room for the next batch.
+    #[inline(never)]
+    fn begin(&mut self, arity: usize) {
+        self.open =
+            OpenBatch::with_capacity((self.usual + self.usual / 4 + 1).next_multiple_of(4), arity);
+    }
+
     /// How much of its window of credit the target holds back, in parts of [`FULL_LOAD`]. An idle
     /// target grants credit in portions, and may keep half of the window: that is no load. One that
     /// has made the emitter wait is fully loaded, though it must have granted something since.

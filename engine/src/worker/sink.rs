@@ -14,6 +14,7 @@ use super::inputs::Inputs;
 use super::links::Env;
 
 use crate::api::topology::Delivery;
+use crate::api::tuple::Head;
 use crate::cluster::Cluster;
 use crate::message::{Data, Gone};
 use crate::model::checkpoint::Barrier;
@@ -106,10 +107,9 @@ impl Sink {
     /// Takes a batch.
     pub(crate) fn execute(&mut self, data: &Arc<Data>, env: &mut Env) {
         let (task, from, generation) = (self.task, data.from, env.generation);
-        for (head, _) in data.batch.heads() {
-            let (root, child, group) = (head.root, head.child, None);
-            env.note(Observation::Executed { task, from, generation, root, child, group });
-        }
+        env.notes.extend(data.batch.heads().map(|&(Head { root, child, .. }, _)| {
+            Observation::Executed { task, from, generation, root, child, group: None }
+        }));
         env.tell();
         self.sent += match &mut self.way {
             Way::TwoPhase(way) => way.execute(data, env),

@@ -348,7 +348,7 @@ impl Source {
             if cluster.medium.is_queue() {
                 for offset in from..to {
                     let root = Root::new(partition, offset);
-                    self.read(root, &log.records()[offset as usize], &mut cx)?;
+                    self.read_seldom(root, &log.records()[offset as usize], &mut cx)?;
                 }
                 full = true;
                 continue;
@@ -360,11 +360,11 @@ impl Source {
                     cx.env.cx.probe(Probe::OldRecordsSkipped);
                     continue;
                 }
-                self.read(root, &log.records()[from as usize], &mut cx)?;
+                self.read_seldom(root, &log.records()[from as usize], &mut cx)?;
                 let next = Root::new(partition, from + 1);
                 let is_old = |at: &Root| at.partition() == partition && next < *at;
                 if self.positions.iter().any(is_old) && cx.env.cx.bug(PlantedBug::NextReadAgain) {
-                    self.read(next, &log.records()[next.offset() as usize], &mut cx)?;
+                    self.read_seldom(next, &log.records()[next.offset() as usize], &mut cx)?;
                 }
                 continue;
             }
@@ -373,10 +373,11 @@ impl Source {
             let to = self.ends.as_mut().map_or(to, |ends| ends.look(at, to));
             let of_partition = || self.partitions.remove(&partition).unwrap_or(Value::Null);
             cx.remembered = component.remembers.then(of_partition);
-            for offset in from..to {
-                self.positions[at] = Root::new(partition, offset + 1);
-                let root = Root::new(partition, offset);
-                self.read(root, &log.records()[offset as usize], &mut cx)?;
+            let first = Root::new(partition, from);
+            let unread = &log.records()[from as usize..to.max(from) as usize];
+            for (root, record) in (first.0..).zip(unread) {
+                self.positions[at] = Root(root + 1);
+                self.read(Root(root), record, &mut cx)?;
             }
             if let Some(value) = cx.remembered.take().filter(|value| *value != Value::Null) {
                 self.partitions.insert(partition, value);
@@ -440,8 +441,13 @@ impl Source {
         self.last_cut = self.last_cut.max(checkpoint);
     }
 
+    #[inline(never)]
+    fn read_seldom(&mut self, root: Root, record: &Record, cx: &mut Emitter) -> Result<(), Failed> {
+        self.read(root, record, cx)
+    }
+
     /// Turns one record into tuples.
-    #[inline]
+    #[inline(always)]
     fn read(&mut self, root: Root, record: &Record, cx: &mut Emitter) -> Result<(), Failed> {
         let (task, generation, child) = (self.task, cx.env.generation, Child::ROOT);
         let number = self.tracker.as_mut().map(|tracker| tracker.pending.emitted(root));

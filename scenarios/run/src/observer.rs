@@ -18,7 +18,7 @@ use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::Instant;
-use stormglass_sim::watch::{Stamp, Watch, Watcher};
+use stormglass_sim::watch::{Stamp, Watch, Watcher, one_by_one};
 
 use crate::checkers::Checkers;
 use crate::checkers::checker::Conditions;
@@ -212,10 +212,12 @@ impl RunObserver {
         self.metrics.injected(now, fault, &self.protocols);
     }
 
-    /// From now on, what happens is recorded.
-    pub(crate) fn start_recording(&mut self) {
+    /// From now on, what happens is recorded; checkpoints, unless it is to be `brief`.
+    pub(crate) fn start_recording(&mut self, brief: bool) {
         self.metrics.recorder = Some(Box::default());
-        self.protocols.checkpoints.record();
+        if !brief {
+            self.protocols.checkpoints.record();
+        }
     }
 
     /// The recording, with what the driver knows of the faults.
@@ -408,32 +410,14 @@ impl Watcher<Node> for RunObserver {
         let awaited = self.count + all >= self.next_any
             || self.counts[executed] + all >= self.next[executed]
             || self.awaits_phase;
-        let (mut answer, mut rest) = (Watch::Continue, observations);
-        while let Some(first) = rest.first() {
-            let alike = match first {
-                _ if awaited || self.told.is_some() => 0,
-                Observation::Executed { .. } => {
-                    run(rest, |o| matches!(o, Observation::Executed { .. }))
-                }
-                Observation::Staged { .. } => {
-                    run(rest, |o| matches!(o, Observation::Staged { .. }))
-                }
-                _ => 0,
-            };
-            let (these, after) = rest.split_at(alike.max(1));
-            rest = after;
-            self.count += alike as u64;
-            match first {
-                _ if alike == 0 => match self.observed(at, first) {
-                    Watch::Continue => {}
-                    Watch::Yield => answer = Watch::Yield,
-                    Watch::Stop => return Watch::Stop,
-                },
-                Observation::Executed { .. } => self.executed(at, these),
-                _ => self.staged(at, these),
-            }
+        let together = !awaited && self.told.is_none();
+        match observations.first() {
+            Some(Observation::Executed { .. }) if together => self.executed(at, observations),
+            Some(Observation::Staged { .. }) if together => self.staged(at, observations),
+            _ => return one_by_one(observations, |one| self.observed(at, one)),
         }
-        answer
+        self.count += all;
+        Watch::Continue
     }
 
     fn shown(&mut self, at: Stamp, message: &Message) {
@@ -441,11 +425,6 @@ impl Watcher<Node> for RunObserver {
             topic.accepted(at.time, message);
         }
     }
-}
-
-/// How many observations at the beginning are alike.
-fn run(all: &[Observation], alike: impl Fn(&Observation) -> bool) -> usize {
-    all.iter().position(|one| !alike(one)).unwrap_or(all.len())
 }
 
 impl RunObserver {

@@ -93,6 +93,8 @@ pub struct Setup {
     pub past: bool,
     /// Whether the outcome is to have a chronicle. It changes nothing else.
     pub chronicle: bool,
+    /// Whether the chronicle leaves checkpoints out: they take memory for as long as the run lasts.
+    pub brief: bool,
     /// Whether [`Run::retained`] is going to be asked. It changes nothing else.
     pub retain: bool,
     /// Whether the outcome is to tell the occasions of planted bugs that are not switched on, too.
@@ -199,6 +201,7 @@ impl Setup {
             record: false,
             past: false,
             chronicle: false,
+            brief: false,
             retain: false,
             occasions: false,
             hasty: false,
@@ -304,7 +307,7 @@ impl Run {
         let mut observer = RunObserver::new(&conditions, &places, faults, storm);
         observer.record = record.then(Vec::new);
         if setup.chronicle {
-            observer.start_recording();
+            observer.start_recording(setup.brief);
         }
         if *retain {
             observer.checkers.recovery.keep_snapshots(usize::from(scenario.checkpoint.retained));

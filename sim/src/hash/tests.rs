@@ -31,22 +31,28 @@ fn checksums_are_pinned() {
     assert_eq!(
         sums,
         [
-            13407591845781638343,
-            742925175411387025,
-            17091785144588155034,
-            4536419936288212098,
-            1294111384564238706,
-            18423637077497648264,
-            12966708914912564103,
+            17797702499316799023,
+            6030667936652978309,
+            4479049702566352115,
+            8470945291265325699,
+            694890823497320547,
+            30581589904882193,
+            15963028246152268473,
         ]
     );
 }
 
+fn quick(bytes: &[u8]) -> u64 {
+    let mut mixer = QuickMixer::new(0);
+    mixer.text(0, bytes);
+    mixer.finish()
+}
+
 #[test]
 fn every_bit_of_every_length_counts() {
-    for print in [fingerprint, checksum] {
+    for print in [fingerprint, checksum, quick] {
         let mut seen = BTreeSet::new();
-        for len in [1usize, 7, 8, 9, 31, 63, 64, 65, 96, 100, 128, 200] {
+        for len in [0usize, 1, 2, 3, 4, 7, 8, 9, 31, 63, 64, 65, 96, 100, 128, 200] {
             let mut bytes = alloc::vec![0u8; len];
             assert!(seen.insert(print(&bytes)));
             for bit in 0..len * 8 {
@@ -60,7 +66,7 @@ fn every_bit_of_every_length_counts() {
 
 #[test]
 fn order_counts_across_the_lanes_of_a_long_string() {
-    for print in [fingerprint, checksum] {
+    for print in [fingerprint, checksum, quick] {
         let mut seen = BTreeSet::new();
         for word in 0..16usize {
             let mut bytes = [0u8; 128];
@@ -72,6 +78,18 @@ fn order_counts_across_the_lanes_of_a_long_string() {
                 assert!(seen.insert(print(&both)), "{word} {other}");
             }
         }
+    }
+}
+
+#[test]
+fn no_word_erases_those_before_it() {
+    for word in [0, K0, !K0, K0 ^ 1, K1] {
+        let after = |first| {
+            let mut mixer = QuickMixer::new(first);
+            mixer.add(0, word);
+            mixer.finish()
+        };
+        assert_eq!((0..100).map(after).collect::<BTreeSet<_>>().len(), 100, "{word:x}");
     }
 }
 

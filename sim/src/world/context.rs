@@ -1,7 +1,6 @@
 //! What a process sees of the world while it handles an event.
 
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 
 use crate::disk::Owner;
 use crate::disk::files::Action;
@@ -26,6 +25,8 @@ pub(crate) struct Handler<'w, P: Process, W> {
     pub(crate) watcher: &'w mut W,
     pub(crate) me: NodeId,
     pub(crate) owner: Owner,
+    /// What the monotonic clock of the machine shows.
+    pub(crate) shown: Instant,
     /// When what follows leaves. Invariant: not before now.
     pub(crate) at: Instant,
     pub(crate) stopped: bool,
@@ -111,8 +112,7 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for Handler<'_, P, W> {
         self.owner.incarnation
     }
     fn now(&self) -> Instant {
-        let clock = &self.kernel.machines[usize::from(self.me.machine.0)].clock;
-        Instant(clock.monotonic(self.kernel.now).0 - clock.booted.0)
+        self.shown
     }
     fn elapsed(&self) -> Instant {
         self.kernel.machines[usize::from(self.me.machine.0)].clock.monotonic(self.kernel.now)
@@ -278,15 +278,13 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for Handler<'_, P, W> {
         }
     }
 
-    fn observe_all(&mut self, observations: &mut Vec<ObservationOf<P>>) {
-        if !self.stopped {
-            for one in observations.iter().filter(|one| !one.is_implied()) {
-                self.digest(one);
-            }
-            let answer = self.watcher.observed_all(self.stamp(), observations);
-            self.watched(answer);
+    fn observe_all(&mut self, observations: &[ObservationOf<P>]) {
+        let Some(first) = observations.first().filter(|_| !self.stopped) else { return };
+        if !first.is_implied() {
+            observations.iter().for_each(|one| self.digest(one));
         }
-        observations.clear();
+        let answer = self.watcher.observed_all(self.stamp(), observations);
+        self.watched(answer);
     }
 
     fn show(&mut self, message: &MessageOf<P>) {

@@ -3,7 +3,6 @@
 //! **Invariant:** what has a file's name is whole and durable: the name is given after the last
 //! packet is synced, and only a durable name is acknowledged.
 
-use alloc::format;
 use alloc::vec::Vec;
 
 use stormglass_sim::node::{ConnId, DiskOp, DiskTicket, FileName};
@@ -88,11 +87,7 @@ impl Flows {
 
 /// Where a file lies that is not whole.
 pub(super) fn partial((id, pipeline): Name) -> FileName {
-    let FileId { checkpoint, generation, attempt, task, number } = id;
-    FileName::from(format!(
-        "{WRITING}{:010}/g{}-{attempt}-{task}-{number}~{pipeline}",
-        checkpoint.0, generation.0
-    ))
+    super::file_name(WRITING, id, &[("~", pipeline)])
 }
 
 impl Store {

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use stormglass_sim::payload::Payload;
 
 use crate::api::cell::CellKind;
-use crate::api::tuple::{Batch, Head};
+use crate::api::tuple::{Head, OpenBatch};
 use crate::api::value::Value;
 use crate::model::files::TransactionId;
 use crate::model::ids::{
@@ -44,13 +44,13 @@ prop_compose! {
         tuples in prop::collection::vec(
             (any::<u64>(), any::<u32>(), any::<i32>(), "[a-c]{0,2}"), 0..3),
     ) -> InFlight {
-        let mut batch = Batch::default();
+        let mut batch = OpenBatch::default();
         for (root, child, hash, word) in tuples {
             let (root, child, stream) = (Root(root), Child(child), StreamId(3));
             let values = [Value::from(word.as_str()), Value::Int(hash.into())];
             batch.push(Head { root, child, hash, stream, arity: 2, tree: Tree::NONE }, &values);
         }
-        InFlight { from: TaskId(channel.0), to: TaskId(channel.1), batch }
+        InFlight { from: TaskId(channel.0), to: TaskId(channel.1), batch: batch.close(false) }
     }
 }
 
@@ -85,7 +85,7 @@ prop_compose! {
 
 #[test]
 fn the_file_format_is_pinned() {
-    let mut batch = Batch::default();
+    let mut batch = OpenBatch::default();
     let head = Head {
         root: Root(9),
         child: Child(8),
@@ -103,7 +103,7 @@ fn the_file_format_is_pinned() {
             .into(),
         operator: Some(Payload::new([8])),
         increment: None,
-        in_flight: [InFlight { from: TaskId(1), to: TaskId(2), batch }].into(),
+        in_flight: [InFlight { from: TaskId(1), to: TaskId(2), batch: batch.close(false) }].into(),
     };
     let file = snapshot.encode();
     let body: Vec<u8> = [

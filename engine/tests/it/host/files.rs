@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::message::{Get, Message};
+use stormglass_engine::message::{Get, GetDone, Message};
 use stormglass_engine::model::files::{FileId, FileRef, Flaw, Replicas, checksum};
 use stormglass_engine::model::ids::{Partition, Root};
 use stormglass_engine::services::pipeline::{Copy, Put, cut, join, packets};
@@ -50,7 +50,8 @@ pub(crate) fn say(message: &Message) -> Option<String> {
             let what = if *durable { "" } else { " not" };
             format!("PutDone {id}{}:{what} in {}", pipeline(*number), places(*stores))
         }
-        Message::GetDone { task, generation, packet: at, packets, data, .. } => {
+        Message::GetDone(got) => {
+            let GetDone { task, generation, packet: (at, packets), data, .. } = &**got;
             let said = match data {
                 Ok(data) => packet(*at, *packets, data),
                 Err(flaw) => format!("{flaw:?}").to_lowercase(),
@@ -163,7 +164,7 @@ fn parse_got(words: &mut WordsOf<'_>, saved: &[Arc<Put>]) -> Message {
         }
     }
     let data = flaw.map_or_else(|| Ok(join(&packets)), Err);
-    Message::GetDone { task: id.task, generation, id, packet: 0, packets: 1, data }
+    Message::GetDone(Arc::new(GetDone { task: id.task, generation, id, packet: (0, 1), data }))
 }
 
 /// A file that holds one position.

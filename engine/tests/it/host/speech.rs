@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stormglass_engine::api::java;
-use stormglass_engine::api::tuple::{Batch, Head};
+use stormglass_engine::api::tuple::{Batch, Head, OpenBatch};
 use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::message::acking::{Offsets, OffsetsRequest};
 use stormglass_engine::message::fetch::{Fetch, Records, Replicated, ReplicatedRange};
@@ -337,7 +337,7 @@ fn credit(generation: Generation, word: &str) -> Credit {
 pub(crate) fn parse_data(words: &mut WordsOf<'_>, offset: &mut u64) -> Data {
     let generation = words.generation();
     let (from, to) = channel(words.word());
-    let mut batch = Batch::default();
+    let mut batch = OpenBatch::default();
     let (mut barrier, mut credits) = (None, Vec::new());
     while let Some(word) = words.0.next() {
         if word == "barrier" {
@@ -361,7 +361,7 @@ pub(crate) fn parse_data(words: &mut WordsOf<'_>, offset: &mut u64) -> Data {
             *offset += 1;
         }
     }
-    Data { generation, from, to, batch, barrier, credits, lane: Lane(to.0) }
+    Data { generation, from, to, batch: batch.close(false), barrier, credits, lane: Lane(to.0) }
 }
 
 /// The message that words say; `saved` are the files that were put so far.

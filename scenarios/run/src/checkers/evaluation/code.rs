@@ -10,7 +10,7 @@ use stormglass_engine::api::time::TimeDomain;
 use stormglass_engine::api::topology::{Component, ComponentKind, Grouping, Input, Topology};
 use stormglass_engine::api::tuple::{MessageId, Tuple};
 use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{ComponentId, Root, TaskId};
+use stormglass_engine::model::ids::{Root, TaskId};
 use stormglass_sim::time::Instant;
 
 use super::event_time::set_timer;
@@ -44,36 +44,36 @@ impl Code {
 pub(crate) struct Feed<'a> {
     /// The emitting component.
     pub(crate) from: usize,
-    pub(crate) grouping: &'a Grouping,
-    /// Whether its tuples have a key.
+    /// Whether its tuples have a key, and in which fields.
     pub(crate) keyed: bool,
+    pub(crate) key: &'a [u16],
     /// Whether it brings watermarks.
     pub(crate) timed: bool,
-    source: ComponentId,
-    stream: &'a Stream,
-    input: usize,
+    /// What all of its tuples have in common.
+    tuple: Tuple<'a>,
 }
 
 impl<'a> Feed<'a> {
     /// Those of a component, by input.
     pub(crate) fn all(topology: &'a Topology, component: &'a Component) -> Vec<Feed<'a>> {
-        let feed = |(number, input): (usize, &'a Input)| Feed {
-            from: usize::from(input.from.0),
-            grouping: &input.grouping,
-            keyed: matches!(input.grouping, Grouping::Fields(_)),
-            timed: topology.is_timed(input),
-            source: input.from,
-            stream: &topology.component(input.from).streams[usize::from(input.stream.0)],
-            input: number,
+        let feed = |(number, input): (usize, &'a Input)| {
+            let Stream { fields, name: stream, .. } =
+                &topology.component(input.from).streams[usize::from(input.stream.0)];
+            let (source, root, id) = (input.from, Root(0), MessageId::default());
+            Feed {
+                from: usize::from(source.0),
+                keyed: matches!(input.grouping, Grouping::Fields(_)),
+                key: key_fields(&input.grouping),
+                timed: topology.is_timed(input),
+                tuple: Tuple { values: &[], fields, source, stream, input: number, root, id },
+            }
         };
         component.inputs.iter().enumerate().map(feed).collect()
     }
 
     #[inline]
     pub(crate) fn tuple(&self, root: Root, values: &'a [Value]) -> Tuple<'a> {
-        let Stream { fields, name: stream, .. } = self.stream;
-        let (source, input, id) = (self.source, self.input, MessageId::default());
-        Tuple { values, fields, source, stream, input, root, id }
+        Tuple { values, root, ..self.tuple }
     }
 }
 
@@ -101,7 +101,7 @@ impl<O: Output> Output for &mut O {
     fn task(&self) -> TaskId {
         (**self).task()
     }
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
         (**self).send(stream, direct, values);
     }
@@ -137,19 +137,22 @@ impl<'a, O: Output> Execution<'a, O> {
         Execution { out, row, own, clock, changed, undeclared, failed }
     }
 
-    /// The result of executing a tuple: one that the bolt has failed is an error, too.
-    pub(crate) fn outcome(&self, returned: Outcome) -> Outcome {
+    /// Executes a tuple. One that the bolt has failed is an error, too.
+    #[inline(always)]
+    pub(crate) fn execute(mut self, bolt: &mut dyn Bolt, tuple: &Tuple<'_>) -> Outcome {
+        bolt.execute(tuple, &mut self)?;
         match self.failed {
-            true => returned.and(Err(ComponentError("it failed the tuple".into()))),
-            false => returned,
+            true => Err(ComponentError("it failed the tuple".into())),
+            false => Ok(()),
         }
     }
 
-    /// The row, if there is one, and the task's own, as they are now.
-    pub(crate) fn state(&self) -> (Option<&[Value]>, &[Value]) {
-        (self.row.as_ref().and_then(KeyRow::existing), self.own)
+    /// The row of the key, if the bolt is keyed, and the task's own, as they are now.
+    pub(crate) fn rows(&self) -> (Option<&KeyRow<'a>>, &[Value]) {
+        (self.row.as_ref(), self.own)
     }
 
+    #[inline(never)]
     fn send(&mut self, stream: &str, direct: Option<TaskId>, values: &[Value]) {
         let stream = self.out.component().stream_id(stream).map(|id| id.0);
         self.out.send(stream, direct, values);
@@ -196,7 +199,7 @@ impl<O: Output> BoltContext for Execution<'_, O> {
         let slot = usize::from(state.slot);
         match &mut self.row {
             Some(row) if slot < row.cells.len() => {
-                row.cells[slot] = value;
+                row.cells[slot].set(value);
                 *row.exists = true;
                 self.changed = true;
             }
@@ -270,18 +273,31 @@ impl<O: Output> BoltContext for Execution<'_, O> {
     }
 }
 
-/// The values of the grouping fields: the key.
-#[inline]
+/// The fields that are the key; none unless tuples are grouped by fields.
+pub(crate) fn key_fields(grouping: &Grouping) -> &[u16] {
+    match grouping {
+        Grouping::Fields(fields) => fields,
+        _ => &[],
+    }
+}
+
+/// The values of these fields: the key.
+#[inline(always)]
 pub(crate) fn key_of<'a>(
     values: &'a [Value],
-    grouping: &Grouping,
+    fields: &[u16],
     gathered: &'a mut Vec<Value>,
 ) -> &'a [Value] {
-    let Grouping::Fields(fields) = grouping else { return &[] };
-    if let [field] = fields.as_slice() {
-        let at = usize::from(*field);
-        return values.get(at..=at).unwrap_or(&[]);
+    match fields {
+        [field] if usize::from(*field) < values.len() => {
+            std::slice::from_ref(&values[usize::from(*field)])
+        }
+        fields => gather(values, fields, gathered),
     }
+}
+
+#[inline(never)]
+fn gather<'a>(values: &[Value], fields: &[u16], gathered: &'a mut Vec<Value>) -> &'a [Value] {
     gathered.clear();
     gathered.extend(fields.iter().filter_map(|at| values.get(usize::from(*at))).cloned());
     gathered

@@ -54,6 +54,18 @@ pub(crate) struct Part {
     pub(crate) printed: Vec<bool>,
     /// The stream on which a bolt with timers says what is too late for it; none beyond all others.
     pub(crate) late: u16,
+    pub(crate) shortcut: Shortcut,
+}
+
+/// The way of a component's tuples, if it is one of the two usual ones: the component has no event
+/// time, and one outlet, for its first stream.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Shortcut {
+    None,
+    /// They are grouped by this one field.
+    ByKey(u16),
+    /// They are shuffled.
+    InTurn,
 }
 
 /// One subscription, seen from the emitter.
@@ -151,6 +163,15 @@ impl Dataflow {
             part.copies = part.copies.saturating_add(copies.saturating_mul(u32::from(width)));
             part.depth = part.depth.max(depth + 1);
         }
+        let part = &mut self.parts[id];
+        let has_time = part.late != u16::MAX || component.timing.source.is_some();
+        if let ([Outlet { stream: 0, grouping, .. }], false) = (&part.outlets[..], has_time) {
+            part.shortcut = match grouping {
+                Grouping::Fields(fields) if fields.len() == 1 => Shortcut::ByKey(fields[0]),
+                Grouping::Shuffle => Shortcut::InTurn,
+                _ => Shortcut::None,
+            };
+        }
     }
 
     /// The component of a task, if there is such a task.
@@ -214,6 +235,7 @@ impl Part {
             depth: 0,
             loose: component.inputs.iter().any(|input| is_loose(&input.grouping)),
             printed: vec![true; component.streams.len()],
+            shortcut: Shortcut::None,
             late: match component.timing.timers {
                 Some(_) => component.stream_id(LATE).map_or(u16::MAX, |id| id.0),
                 None => u16::MAX,
@@ -273,11 +295,14 @@ impl SplitMix {
 }
 
 /// Java's `Arrays.deepHashCode` of the selected values.
-#[inline]
+#[inline(always)]
 pub(crate) fn hash_fields(values: &[Value], fields: &[u16]) -> i32 {
     let mut hash = 1i32;
     for field in fields {
-        let of_one = values.get(usize::from(*field)).map_or(0, java_hash);
+        let of_one = match values.get(usize::from(*field)) {
+            Some(value) => java_hash(value),
+            None => 0,
+        };
         hash = hash.wrapping_mul(31).wrapping_add(of_one);
     }
     hash
@@ -350,7 +375,22 @@ fn polynomial(start: i32, parts: impl Iterator<Item = i32>) -> i32 {
 }
 
 /// Java's `hashCode` of what the value is in Java.
+#[inline(always)]
 pub(crate) fn java_hash(value: &Value) -> i32 {
+    if let Value::Str(text) = value {
+        // In ASCII, the bytes are the units of UTF-16.
+        let unit = |hash: i32, byte: u8| hash.wrapping_mul(31).wrapping_add(byte.into());
+        let ascii =
+            text.bytes().try_fold(0, |hash, byte| byte.is_ascii().then(|| unit(hash, byte)));
+        if let Some(hash) = ascii {
+            return hash;
+        }
+    }
+    any_java_hash(value)
+}
+
+#[inline(never)]
+fn any_java_hash(value: &Value) -> i32 {
     let halves = |bits: u64| ((bits >> 32) as u32 ^ bits as u32) as i32;
     match value {
         Value::Null => 0,
@@ -364,15 +404,7 @@ pub(crate) fn java_hash(value: &Value) -> i32 {
         Value::Int(n) => halves(*n as u64),
         Value::Float(x) if x.is_nan() => halves(0x7ff8 << 48),
         Value::Float(x) => halves(x.to_bits()),
-        Value::Str(s) => {
-            // What each byte may say of all: whether it is a unit of its own.
-            let mut high = 0;
-            let hash = polynomial(0, s.bytes().inspect(|b| high |= b).map(i32::from));
-            match high < 0x80 {
-                true => hash,
-                false => polynomial(0, s.encode_utf16().map(i32::from)),
-            }
-        }
+        Value::Str(s) => polynomial(0, s.encode_utf16().map(i32::from)),
         Value::Bytes(bytes) => polynomial(1, bytes.iter().map(|b| i32::from(*b as i8))),
         Value::List(items) => polynomial(1, items.iter().map(java_hash)),
     }

@@ -13,14 +13,14 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::component::{Bolt, ComponentError, Record, Spout};
+use stormglass_engine::api::component::{Bolt, ComponentError, Outcome, Record, Spout};
 use stormglass_engine::api::time::{BEGINNING, END, TimeDomain, Timer};
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Grouping};
 use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::model::ids::{ComponentId, Generation, Partition, Root, TaskId};
 use stormglass_engine::model::log::InputLog;
 
-use super::code::{Code, Execution, Feed, Output, key_of};
+use super::code::{Code, Execution, Feed, Output, key_fields, key_of};
 use super::dataflow::{Dataflow, KeySpread, Part, hash_fields};
 use super::event_time::set_timer;
 use super::grouping::{Due, Way};
@@ -327,6 +327,7 @@ impl Pass {
         let mut replay = BlockReplay {
             component,
             part: &dataflow.parts[at],
+            is_heard: dataflow.parts[at].outlets.iter().any(|of| matters[usize::from(of.to)]),
             matters,
             ways: &mut ways[at],
             inboxes,
@@ -376,7 +377,7 @@ fn publish(
         let values = &emitted[usize::from(input.from.0)][at as usize..][..usize::from(arity)];
         let output = fingerprint(values);
         let entry = match keyed {
-            true => fingerprint(key_of(values, &input.grouping, &mut gathered)),
+            true => fingerprint(key_of(values, key_fields(&input.grouping), &mut gathered)),
             false => output,
         };
         match keyed {
@@ -394,6 +395,8 @@ struct BlockReplay<'a> {
     component: &'a Component,
     part: &'a Part,
     matters: &'a [bool],
+    /// Whether any of its subscribers matters.
+    is_heard: bool,
     /// By outlet.
     ways: &'a mut [Way],
     /// By component.
@@ -432,6 +435,7 @@ impl BlockReplay<'_> {
         Ok(())
     }
 
+    #[inline(never)]
     fn execute<'v>(
         &mut self,
         bolt: &mut dyn Bolt,
@@ -440,9 +444,13 @@ impl BlockReplay<'_> {
         dataflow: &'v Dataflow,
         (mut table, own): (Option<&mut Table>, &mut [Value]),
     ) -> Result<(), (Root, ComponentError)> {
-        let mut gathered = Vec::new();
         let feeds = Feed::all(&dataflow.topology, self.component);
-        for &Waiting { root, hash, at, arity, input, time } in inbox {
+        if let Some(table) = &table {
+            table.prefetch(inbox.iter().map(|tuple| tuple.hash));
+        }
+        // With event time, timers may be due between any two.
+        for run in inbox.chunk_by(|a, b| a.input == b.input && met.is_none()) {
+            let Waiting { root, input, time, .. } = run[0];
             if let Some(met) = met {
                 self.call(bolt, table.as_deref_mut(), own, time.saturating_sub(1))?;
                 let known = met.binary_search_by_key(&root, |(root, _)| *root);
@@ -450,28 +458,9 @@ impl BlockReplay<'_> {
                 (self.time, self.watermark) = (time, known.max(time.saturating_sub(1)));
             }
             let feed = &feeds[usize::from(input)];
-            let values = &emitted[feed.from][at as usize..][..usize::from(arity)];
-            let tuple = feed.tuple(root, values);
-            self.root = root;
-            let outcome = match table.as_deref_mut().filter(|_| feed.keyed) {
-                None => {
-                    let mut execution = Execution::new(&mut *self, None, own);
-                    let outcome = bolt.execute(&tuple, &mut execution);
-                    execution.outcome(outcome)
-                }
-                Some(table) => {
-                    let key = key_of(values, feed.grouping, &mut gathered);
-                    let mut outcome = Ok(());
-                    table.with_row(table.group(hash), hash, key, |row| {
-                        let mut execution = Execution::new(&mut *self, Some(row), own);
-                        outcome = bolt.execute(&tuple, &mut execution);
-                        outcome = execution.outcome(outcome.clone());
-                        true
-                    });
-                    outcome
-                }
-            };
-            outcome.map_err(|error| (root, error))?;
+            let table = table.as_deref_mut().filter(|_| feed.keyed);
+            let outcome = self.tuples(bolt, run, (feed, emitted[feed.from]), (table, own));
+            outcome.map_err(|error| (self.root, error))?;
         }
         match met {
             Some(_) => self.call(bolt, table, own, END),
@@ -479,7 +468,33 @@ impl BlockReplay<'_> {
         }
     }
 
+    /// Executes tuples of one input, whose values lie in this arena.
+    #[inline(never)]
+    fn tuples<'v>(
+        &mut self,
+        bolt: &mut dyn Bolt,
+        run: &[Waiting],
+        (feed, arena): (&Feed<'v>, &'v [Value]),
+        (mut table, own): (Option<&mut Table>, &mut [Value]),
+    ) -> Outcome {
+        let (mut tuple, mut gathered) = (feed.tuple(Root(0), &[]), Vec::new());
+        for &Waiting { root, hash, at, arity, .. } in run {
+            let values = &arena[at as usize..][..usize::from(arity)];
+            (self.root, tuple.root, tuple.values) = (root, root, values);
+            match &mut table {
+                None => Execution::new(&mut *self, None, own).execute(bolt, &tuple)?,
+                Some(table) => {
+                    table.with_row(hash, key_of(values, feed.key, &mut gathered), |row| {
+                        (true, Execution::new(&mut *self, Some(row), own).execute(bolt, &tuple))
+                    })?
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Event time reaches this: calls the timers up to it.
+    #[inline(never)]
     fn call(
         &mut self,
         bolt: &mut dyn Bolt,
@@ -490,15 +505,13 @@ impl BlockReplay<'_> {
         let slot = self.component.timing.timers.unwrap_or_default();
         let (domain, all) = (TimeDomain::Event, 0..table.as_ref().map_or(0, |of| of.groups()));
         while let Some(table) = table.as_deref_mut()
-            && let Some((at, group, hash, key)) = table.next_timer(domain, until, all.clone())
+            && let Some((at, hash, key)) = table.next_timer(domain, until, all.clone())
         {
-            let mut outcome = Ok(());
             (self.time, self.watermark) = (at, at);
-            table.with_row(group, hash, &key, |mut row| {
+            let outcome = table.with_row(hash, &key, |mut row| {
                 row.update(slot.into(), &mut |cell| set_timer(cell, (domain, at), false));
                 let mut execution = Execution::new(&mut *self, Some(row), own);
-                outcome = bolt.timer(&Timer { domain, at, key: &key }, &mut execution);
-                true
+                (true, bolt.timer(&Timer { domain, at, key: &key }, &mut execution))
             });
             outcome.map_err(|error| (self.root, error))?;
         }
@@ -523,9 +536,17 @@ impl Output for BlockReplay<'_> {
     fn watermark(&self) -> i64 {
         self.watermark
     }
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
-        let Some(stream) = stream else { return };
+        if let Some(stream) = stream.filter(|_| self.is_heard) {
+            self.hand_on(stream, direct, values);
+        }
+    }
+}
+
+impl BlockReplay<'_> {
+    #[inline(never)]
+    fn hand_on(&mut self, stream: u16, direct: Option<TaskId>, values: &[Value]) {
         let BlockReplay { component, part, matters, ways, inboxes, arena, root, time, .. } =
             &mut *self;
         if let Some((_, field, _)) = component.timing.source.filter(|(of, ..)| of.0 == stream) {
@@ -558,7 +579,7 @@ impl Output for BlockReplay<'_> {
             reached |= copies > 0;
         }
         if reached {
-            values.iter().for_each(|value| arena.push(value.clone()));
+            arena.extend_from_slice(values);
         }
     }
 }

@@ -57,17 +57,17 @@ fn a_shuffle_visits_everyone_in_turn() {
 fn tables_forget_empty_rows() {
     let mut table = Table::new(KeySpread::plain(4), 1);
     let (key, empty) = ([Value::Int(7)], table.print(1));
-    table.with_row(1, 7, &key, |row| {
+    table.with_row(5, &key, |row| {
         (row.cells[0], *row.exists) = (Value::Int(1), true);
-        true
+        (true, ())
     });
     let full = table.print(1);
     assert_eq!((empty.0, full.0), (0, 1));
     assert_ne!(empty.1, full.1);
     assert_eq!(table.rows().count(), 1);
-    table.with_row(1, 7, &key, |row| {
+    table.with_row(5, &key, |row| {
         (row.cells[0], *row.exists) = (Value::Null, false);
-        true
+        (true, ())
     });
     assert_eq!(table.print(1), empty);
     assert!(table.is_empty(1));

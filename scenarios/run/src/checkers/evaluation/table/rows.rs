@@ -1,99 +1,114 @@
-//! The rows of one key group, and their canonical encoding.
+//! The rows of a table, found by the hashes of their keys.
 
-use std::collections::BTreeSet;
-
-use stormglass_engine::api::time::TimeDomain;
 use stormglass_engine::api::value::Value;
-use stormglass_sim::hash;
-
-use super::timers;
 
 /// The slot that leads nowhere.
-const NOWHERE: u32 = u32::MAX;
-/// A group has no fewer slots than this.
+const NOWHERE: u32 = 0;
+/// Minimum number of slots.
 const FEWEST: usize = 8;
 
-/// Rows, found by the hash of the key. All lie in one list: who looks one up reads little memory.
+/// Rows in the order in which they came. So frequent keys lie side by side, whatever their groups
+/// are, and looking one up reads little memory.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Rows {
+pub(super) struct Rows {
     /// Of each row the key, then the cells; nulls fill up what is shorter than others.
     values: Vec<Value>,
     /// How many values each row has there.
     width: usize,
     heads: Vec<Head>,
-    /// The places of the rows with their hashes, each in the first free slot from the one on that
-    /// its hash names. A power of two, at most half of them taken; none without rows.
-    slots: Vec<(i32, u32)>,
-    /// The rows that came before the last look, in the order of their keys.
-    order: Vec<u32>,
-    /// The timers of all keys, in the order of time and then of the hashes of keys.
-    due: BTreeSet<(TimeDomain, i64, i32)>,
+    /// A row is in the first free slot from the one on that the low bits of its [`mixed`] hash
+    /// name. The slot has one more than the row's number in those bits, and the hash in the others.
+    /// A power of two, at most half of them taken; none without rows.
+    slots: Vec<u32>,
 }
 
 /// What there is to know of a row besides its values.
 #[derive(Clone, Copy, Debug)]
-struct Head {
-    hash: i32,
-    /// Number of values in the key, and in key and cells.
+pub(super) struct Head {
+    pub(super) hash: i32,
+    pub(super) group: u16,
+    /// Number of values in the key.
     key: u16,
-    end: u16,
+}
+
+/// Neighbouring keys have neighbouring hashes: in the product all bits depend on all.
+#[inline(always)]
+fn mixed(hash: i32) -> usize {
+    (u64::from(hash as u32).wrapping_mul(0xd6e8_feb8_6659_fd93) >> 32) as usize
 }
 
 impl Rows {
     /// Number of rows.
-    #[inline]
-    pub(crate) fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         self.heads.len()
     }
 
-    #[inline]
-    fn key(&self, at: usize) -> &[Value] {
-        &self.values[at * self.width..][..usize::from(self.heads[at].key)]
+    #[inline(always)]
+    pub(super) fn head(&self, at: usize) -> Head {
+        self.heads[at]
     }
-    #[inline]
-    fn cells(&self, at: usize) -> &[Value] {
-        let Head { key, end, .. } = self.heads[at];
-        &self.values[at * self.width..][usize::from(key)..usize::from(end)]
+    /// The key of a row, and what follows it: its cells, then perhaps nulls.
+    #[inline(always)]
+    pub(super) fn row(&self, at: usize) -> (&[Value], &[Value]) {
+        self.values[at * self.width..][..self.width].split_at(self.heads[at].key.into())
     }
-    #[inline]
-    pub(crate) fn cells_mut(&mut self, at: usize) -> &mut [Value] {
-        let Head { key, end, .. } = self.heads[at];
-        &mut self.values[at * self.width..][usize::from(key)..usize::from(end)]
-    }
-
-    /// The hash, the key and the cells of each row.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (i32, &[Value], &[Value])> {
-        (0..self.len()).map(|at| (self.heads[at].hash, self.key(at), self.cells(at)))
+    /// What follows the key of a row, which has `key` values.
+    #[inline(always)]
+    pub(super) fn after_key(&mut self, at: usize, key: usize) -> &mut [Value] {
+        &mut self.values[at * self.width + key..]
     }
 
-    #[inline]
-    pub(crate) fn find(&self, hash: i32, key: &[Value]) -> Option<usize> {
-        let mut slot = self.slot_of(hash);
+    /// The number of a key's row.
+    #[inline(always)]
+    pub(super) fn find(&self, hash: i32, key: &[Value]) -> Option<usize> {
+        let (mask, mixed) = (self.slots.len().checked_sub(1)?, mixed(hash));
+        let mut slot = mixed & mask;
         loop {
-            let (of, at) = *self.slots.get(slot)?;
-            if at == NOWHERE {
+            let link = self.slots[slot] as usize;
+            if link == NOWHERE as usize {
                 return None;
             }
-            let is_it = || match (self.key(at as usize), key) {
-                ([own], [one]) => own == one,
-                (own, all) => own == all,
-            };
-            if of == hash && is_it() {
-                return Some(at as usize);
+            if link ^ mixed <= mask {
+                let at = (link & mask).wrapping_sub(1);
+                let is_it = match key {
+                    [one] => {
+                        self.values[at.wrapping_mul(self.width)] == *one && self.heads[at].key == 1
+                    }
+                    all => self.row(at).0 == all,
+                };
+                if is_it {
+                    return Some(at);
+                }
             }
-            slot = (slot + 1) & (self.slots.len() - 1);
+            slot = (slot + 1) & mask;
         }
     }
 
-    /// All hashes of a group leave the same rest: the product has their other bits on top.
-    #[inline]
-    fn slot_of(&self, hash: i32) -> usize {
-        let mixed = (hash as u32).wrapping_mul(0x85eb_ca6b);
-        (mixed >> 8) as usize & self.slots.len().saturating_sub(1)
+    /// Reads the first row that a search for each of these hashes would meet.
+    #[inline(always)]
+    pub(super) fn prefetch(&self, hashes: impl Iterator<Item = i32>) {
+        let Some(mask) = self.slots.len().checked_sub(1) else { return };
+        let mut nulls = false;
+        for hash in hashes {
+            let at = (self.slots[mixed(hash) & mask] as usize & mask).saturating_sub(1);
+            let first = at.wrapping_mul(self.width);
+            if let Some([key, .., cell]) = self.values.get(first..first.wrapping_add(self.width)) {
+                nulls ^= matches!(key, Value::Null) ^ matches!(cell, Value::Null);
+            }
+        }
+        std::hint::black_box(nulls);
+    }
+
+    /// The numbers of all rows with this hash.
+    pub(super) fn with_hash(&self, hash: i32) -> impl Iterator<Item = usize> {
+        let slots = self.slots.len();
+        let links = (0..slots).map(move |n| self.slots[(mixed(hash) % slots + n) % slots]);
+        let rows = links.take_while(|link| *link != NOWHERE).map(|link| self.linked(link));
+        rows.filter(move |at| self.heads[*at].hash == hash)
     }
 
     /// Adds a row whose key is not there, and takes its cells out of these.
-    pub(crate) fn insert(&mut self, hash: i32, key: &[Value], cells: &mut [Value]) {
+    pub(super) fn insert(&mut self, (hash, group): (i32, u16), key: &[Value], cells: &mut [Value]) {
         let (at, end) = (self.len(), key.len() + cells.len());
         if end > self.width {
             self.widen(end);
@@ -101,11 +116,13 @@ impl Rows {
         self.values.extend_from_slice(key);
         let cells = cells.iter_mut().map(|cell| std::mem::replace(cell, Value::Null));
         self.values.extend(cells);
-        self.values.resize((at + 1) * self.width, Value::Null);
-        self.heads.push(Head { hash, key: key.len() as u16, end: end as u16 });
+        if end < self.width {
+            self.values.resize((at + 1) * self.width, Value::Null);
+        }
+        self.heads.push(Head { hash, group, key: key.len() as u16 });
         match self.slots.len() < 2 * self.len() {
             true => self.index(),
-            false => self.lead(hash, at as u32),
+            false => self.lead(at),
         }
     }
 
@@ -120,120 +137,67 @@ impl Rows {
         self.width = width;
     }
 
-    fn lead(&mut self, hash: i32, at: u32) {
-        let mut slot = self.slot_of(hash);
-        while self.slots[slot].1 != NOWHERE {
-            slot = (slot + 1) & (self.slots.len() - 1);
+    fn mask(&self) -> usize {
+        self.slots.len() - 1
+    }
+    /// The slot that the hash of a row names.
+    fn home(&self, at: usize) -> usize {
+        mixed(self.heads[at].hash) & self.mask()
+    }
+    /// What a slot has of a row.
+    fn link(&self, at: usize) -> u32 {
+        (mixed(self.heads[at].hash) & !self.mask() | (at + 1)) as u32
+    }
+    fn linked(&self, link: u32) -> usize {
+        (link as usize & self.mask()) - 1
+    }
+
+    fn lead(&mut self, at: usize) {
+        let mut slot = self.home(at);
+        while self.slots[slot] != NOWHERE {
+            slot = (slot + 1) & self.mask();
         }
-        self.slots[slot] = (hash, at);
+        self.slots[slot] = self.link(at);
     }
 
     fn index(&mut self) {
-        let slots = (2 * self.len()).next_power_of_two().max(FEWEST);
-        self.slots.clear();
-        self.slots.resize(slots, (0, NOWHERE));
-        for at in 0..self.len() {
-            self.lead(self.heads[at].hash, at as u32);
-        }
+        self.slots = vec![NOWHERE; (2 * self.len()).next_power_of_two().max(FEWEST)];
+        (0..self.len()).for_each(|at| self.lead(at));
     }
 
-    /// Rows that became empty are gone.
-    pub(crate) fn remove(&mut self, at: usize) {
-        let mask = self.slots.len() - 1;
-        let mut hole = self.place(at);
+    /// Removes a row. The last one gets its number.
+    pub(super) fn remove(&mut self, at: usize) {
+        let mask = self.mask();
+        let mut hole = self.slot_of(at);
         let mut next = (hole + 1) & mask;
         // What lies behind it moves up, but not before the slot that its hash names.
-        while self.slots[next].1 != NOWHERE {
-            let home = self.slot_of(self.slots[next].0);
+        while self.slots[next] != NOWHERE {
+            let home = self.home(self.linked(self.slots[next]));
             if next.wrapping_sub(home) & mask >= next.wrapping_sub(hole) & mask {
                 self.slots[hole] = self.slots[next];
                 hole = next;
             }
             next = (next + 1) & mask;
         }
-        self.slots[hole].1 = NOWHERE;
+        self.slots[hole] = NOWHERE;
         let last = self.len() - 1;
-        if at < last {
-            let place = self.place(last);
-            self.slots[place].1 = at as u32;
-        }
+        let moved = (at < last).then(|| self.slot_of(last));
         for value in 0..self.width {
             self.values.swap(at * self.width + value, last * self.width + value);
         }
         self.values.truncate(last * self.width);
         self.heads.swap_remove(at);
-        self.order.clear();
+        if let Some(slot) = moved {
+            self.slots[slot] = self.link(at);
+        }
     }
 
     /// The slot that leads to a row.
-    fn place(&self, at: usize) -> usize {
-        let mut slot = self.slot_of(self.heads[at].hash);
-        while self.slots[slot].1 != at as u32 {
-            slot = (slot + 1) & (self.slots.len() - 1);
+    fn slot_of(&self, at: usize) -> usize {
+        let mut slot = self.home(at);
+        while self.slots[slot] != self.link(at) {
+            slot = (slot + 1) & self.mask();
         }
         slot
-    }
-
-    /// The timers of a key are these now.
-    pub(crate) fn retime(
-        &mut self,
-        slot: usize,
-        before: &[(TimeDomain, i64)],
-        after: &[(TimeDomain, i64)],
-        hash: i32,
-    ) {
-        for gone in before.iter().filter(|at| !after.contains(at)) {
-            if self.holder(slot, *gone, hash).is_none() {
-                self.due.remove(&(gone.0, gone.1, hash));
-            }
-        }
-        self.due.extend(after.iter().map(|(domain, at)| (*domain, *at, hash)));
-    }
-
-    /// The first timer by a clock: its time and the hash of the key.
-    pub(crate) fn next_due(&self, domain: TimeDomain) -> Option<(i64, i32)> {
-        let (of, at, hash) = *self.due.range((domain, i64::MIN, i32::MIN)..).next()?;
-        (of == domain).then_some((at, hash))
-    }
-
-    /// The first key with this hash that has a timer at this time.
-    pub(crate) fn holder(&self, slot: usize, at: (TimeDomain, i64), hash: i32) -> Option<&[Value]> {
-        let places = (0..self.slots.len()).map(|n| (self.slot_of(hash) + n) % self.slots.len());
-        let rows = places.map(|at| self.slots[at]).take_while(|(_, row)| *row != NOWHERE);
-        let rows = rows.filter(|(of, _)| *of == hash).map(|(_, row)| row as usize);
-        let holds = |row: &usize| timers(self.cells(*row).get(slot)).contains(&at);
-        rows.filter(holds).map(|row| self.key(row)).min()
-    }
-
-    /// Finds the places of the rows that came since the last look.
-    fn sort(&mut self) {
-        for new in self.order.len()..self.len() {
-            let key = self.key(new);
-            let place = self.order.partition_point(|at| self.key(*at as usize) < key);
-            self.order.insert(place, new as u32);
-        }
-    }
-
-    /// The fingerprint of the canonical encoding: the number of keys, then for each key in order
-    /// its values and its row, each with a 16-bit count. `spare` is a buffer of any contents.
-    pub(crate) fn print(&mut self, spare: &mut Vec<u8>) -> u64 {
-        self.sort();
-        spare.clear();
-        spare.extend((self.len() as u32).to_le_bytes());
-        for at in self.order.iter().map(|at| *at as usize) {
-            for values in [self.key(at), self.cells(at)] {
-                spare.extend_from_slice(&(values.len() as u16).to_le_bytes());
-                values.iter().for_each(|value| value.encode(spare));
-            }
-        }
-        hash::checksum(spare)
-    }
-
-    /// Whether two groups hold the same.
-    pub(crate) fn equals(&self, other: &Rows) -> bool {
-        let same = |(hash, key, cells): (i32, &[Value], &[Value])| {
-            other.find(hash, key).is_some_and(|at| other.cells(at) == cells)
-        };
-        self.len() == other.len() && self.iter().all(same)
     }
 }

@@ -55,17 +55,17 @@ fn fresh(rows: &BTreeMap<Vec<Value>, Vec<Value>>) -> Vec<u8> {
     out
 }
 
-fn set(at: KeyRow<'_>, row: Option<&[Value]>) -> bool {
+fn set(at: KeyRow<'_>, row: Option<&[Value]>) -> (bool, ()) {
     at.cells.clone_from_slice(row.unwrap_or(&[Value::Null]));
     *at.exists = row.is_some();
-    true
+    (true, ())
 }
 
 fn change(table: &mut Table, model: &mut Model, number: i64, value: Option<i64>) {
     let (key, row) = (key(number), value.map(row));
     let hash = 31 + java_hash(&key[0]);
     let group = floor_mod(hash, GROUPS);
-    table.with_row(group, hash, &key, |at| set(at, row.as_deref()));
+    table.with_row(hash, &key, |at| set(at, row.as_deref()));
     let rows = &mut model[usize::from(group)];
     match row {
         Some(row) => rows.insert(key, row),
@@ -96,9 +96,8 @@ proptest! {
         let (mut again, mut same) = (Table::new(KeySpread::plain(GROUPS), 1), model.clone());
         for number in (0..40).rev() {
             let hash = 31 + java_hash(&key(number)[0]);
-            let group = floor_mod(hash, GROUPS);
-            if let Some(row) = model[usize::from(group)].get(&key(number)) {
-                again.with_row(group, hash, &key(number), |at| set(at, Some(row)));
+            if let Some(row) = model[usize::from(floor_mod(hash, GROUPS))].get(&key(number)) {
+                again.with_row(hash, &key(number), |at| set(at, Some(row)));
             }
         }
         prop_assert!(again.equals(&table) && table.equals(&again));

@@ -33,7 +33,7 @@ use crate::checkers::evaluation::event_time::SpoutTime;
 use crate::checkers::evaluation::grouping::Way;
 use crate::checkers::evaluation::order_free::{Pass, Watermarks};
 use crate::checkers::evaluation::results::Results;
-use crate::checkers::evaluation::table::Table;
+use crate::checkers::evaluation::table::{Table, encode_values};
 use crate::checkers::finding::Finding;
 use crate::outcome::{LateRecord, ReopenedWindow};
 
@@ -316,6 +316,7 @@ impl Oracle {
             let Some(table) = table.as_mut().map(Arc::make_mut) else { continue };
             let subject = || dataflow.subject_of(component.id);
             let mut missing = vec![true; usize::from(table.groups())];
+            let mut unseen = table.keys();
             for task in component.tasks() {
                 for seen in history.task(task).into_iter().flat_map(|of| of.part(checkpoint)) {
                     let Observation::GroupCut { group, keys, print: found, .. } = seen.what else {
@@ -324,7 +325,7 @@ impl Oracle {
                     let group = group.0;
                     let (expected_keys, expected) = table.print(group);
                     if let Some(missing) = missing.get_mut(usize::from(group)) {
-                        *missing = false;
+                        unseen -= if std::mem::take(missing) { expected_keys as usize } else { 0 };
                     }
                     let groups = dataflow.topology.max_parallelism();
                     let index = owner(group, component.parallelism, groups);
@@ -344,7 +345,7 @@ impl Oracle {
                     }
                 }
             }
-            let mut groups = 0..if self.saves_rows { 0 } else { table.groups() };
+            let mut groups = 0..if self.saves_rows || unseen == 0 { 0 } else { table.groups() };
             let lost = groups.find(|g| missing[usize::from(*g)] && !table.is_empty(*g));
             if let Some(group) = lost {
                 let (component, (keys, _)) = (component.id, table.print(group));
@@ -376,8 +377,8 @@ impl Oracle {
 
 /// The fingerprint of a row: the number of values in 16 bits, then each one.
 fn row_print(row: &[Value]) -> u64 {
-    let mut out = (row.len() as u16).to_le_bytes().to_vec();
-    row.iter().for_each(|value| value.encode(&mut out));
+    let mut out = Vec::new();
+    encode_values(row, &mut out);
     hash::checksum(&out)
 }
 

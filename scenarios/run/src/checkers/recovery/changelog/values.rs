@@ -180,20 +180,18 @@ impl Values {
         let mut out = emissions(&dataflow, component, task);
         let input = feed.tuple(tuple.root, values);
         let table = self.tables[usize::from(component.id.0)].as_mut().filter(|_| feed.keyed);
-        let outcome = match (table, feed.grouping) {
-            (Some(table), Grouping::Fields(fields)) => {
-                let (mut gathered, mut outcome) = (Vec::new(), Ok(()));
-                let hash = hash_fields(values, fields);
-                let key = key_of(values, feed.grouping, &mut gathered);
+        let outcome = match table {
+            Some(table) => {
+                let mut gathered = Vec::new();
+                let hash = hash_fields(values, feed.key);
+                let key = key_of(values, feed.key, &mut gathered);
                 let table = Arc::make_mut(table);
-                table.with_row(table.group(hash), hash, key, |row| {
+                table.with_row(hash, key, |row| {
                     let mut execution = Execution::new(&mut out, Some(row), own);
-                    outcome = bolt.execute(&input, &mut execution);
-                    true
-                });
-                outcome
+                    (true, bolt.execute(&input, &mut execution))
+                })
             }
-            _ => bolt.execute(&input, &mut Execution::new(&mut out, None, own)),
+            None => bolt.execute(&input, &mut Execution::new(&mut out, None, own)),
         };
         self.blind |= outcome.is_err();
         self.emitted(out, tuple);

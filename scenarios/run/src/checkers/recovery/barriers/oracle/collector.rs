@@ -7,7 +7,9 @@ use stormglass_engine::model::ids::{Child, Root, TaskId};
 
 use super::twin::say;
 use crate::checkers::evaluation::code::Output;
-use crate::checkers::evaluation::dataflow::{KeySpread, Outlet, Part, hash_fields, owner};
+use crate::checkers::evaluation::dataflow::{
+    KeySpread, Outlet, Part, Shortcut, hash_fields, owner,
+};
 use crate::checkers::evaluation::grouping::{Due, Way};
 use crate::checkers::evaluation::order_free::Waiting;
 use crate::checkers::finding::TupleId;
@@ -32,6 +34,17 @@ pub(crate) enum Contents {
     Values { at: u32, hash: i32 },
     /// Their fingerprint, if that is all that anybody needs.
     Print(u64),
+}
+
+impl Contents {
+    /// The same, with the hash of the grouping fields.
+    #[inline(always)]
+    fn with(self, hash: i32) -> Self {
+        match self {
+            Contents::Values { at, .. } => Contents::Values { at, hash },
+            print => print,
+        }
+    }
 }
 
 impl Sent {
@@ -121,9 +134,9 @@ pub(crate) struct Emitter<'a> {
     pub(crate) late: &'a mut Vec<LateRecord>,
 }
 
-/// What went on during one execution.
-pub(crate) struct OracleCollector<'a, 'b> {
-    pub(crate) emitter: &'b mut Emitter<'a>,
+/// What goes on during the executions of a task, one after the other.
+pub(crate) struct OracleCollector<'a> {
+    pub(crate) emitter: Emitter<'a>,
     pub(crate) root: Root,
     pub(crate) parent: Child,
     /// The number of the next emission, and how far the one after it is: more than one where all
@@ -135,7 +148,9 @@ pub(crate) struct OracleCollector<'a, 'b> {
     /// Streams over which a tuple reached somebody, one bit each.
     pub(crate) streams_used: u64,
     /// The answers of the engine, in order.
-    pub(crate) answers: &'b [u64],
+    pub(crate) answers: &'a [u64],
+    /// Those to later inputs.
+    pub(crate) later: &'a [u64],
     /// How many were asked for.
     pub(crate) asked: usize,
     /// The first tuple that went astray.
@@ -144,7 +159,7 @@ pub(crate) struct OracleCollector<'a, 'b> {
     pub(crate) said: Option<u64>,
 }
 
-impl Output for OracleCollector<'_, '_> {
+impl Output for OracleCollector<'_> {
     fn component(&self) -> &Component {
         self.emitter.component
     }
@@ -166,11 +181,98 @@ impl Output for OracleCollector<'_, '_> {
 
     #[inline(always)]
     fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
+        let is_plain = stream == Some(0) && direct.is_none() && self.said.is_none();
+        match self.emitter.part.shortcut {
+            Shortcut::ByKey(field) if is_plain => self.send_by_key(field, values),
+            Shortcut::InTurn if is_plain => self.send_in_turn(values),
+            _ => self.send_to_each(stream, direct, values),
+        }
+    }
+}
+
+/// Keeps the values of a tuple in an arena, or only their fingerprint.
+#[inline(always)]
+fn keep(values: &[Value], printed: bool, arena: &mut Vec<Value>) -> Contents {
+    if printed {
+        return Contents::Print(fingerprint(values));
+    }
+    let at = arena.len() as u32;
+    for value in values {
+        arena.push(value.clone());
+    }
+    Contents::Values { at, hash: 0 }
+}
+
+impl<'a> OracleCollector<'a> {
+    /// Before the first input of an epoch, in which the task was given these answers.
+    pub(crate) fn new(emitter: Emitter<'a>, answers: &'a [u64]) -> Self {
+        OracleCollector {
+            emitter,
+            root: Root(0),
+            parent: Child::ROOT,
+            next: (0, 1),
+            highest: None,
+            watermark: BEGINNING,
+            streams_used: 0,
+            answers: &[],
+            later: answers,
+            asked: 0,
+            astray: None,
+            said: None,
+        }
+    }
+
+    /// Begins with the next input, which was given this number of answers.
+    #[inline(always)]
+    pub(crate) fn begin(&mut self, TupleId { root, child }: TupleId, answers: u16) {
+        (self.root, self.parent, self.next) = (root, child, (0, 1));
+        (self.streams_used, self.asked) = (0, 0);
+        self.answers = &[];
+        if answers > 0 {
+            self.answers = self.later.split_off(..usize::from(answers)).unwrap_or_default();
+        }
+    }
+
+    /// Sends a tuple over the only outlet, to the owner of its key.
+    #[inline(never)]
+    fn send_by_key(&mut self, field: u16, values: &[Value]) {
+        let Emitter { part, spread, .. } = self.emitter;
+        let hash = hash_fields(values, &[field]);
+        self.send_to(owner(spread.group(hash), part.outlets[0].tasks, spread.groups), hash, values);
+    }
+
+    /// Sends a tuple over the only outlet, which shuffles.
+    #[inline(never)]
+    fn send_in_turn(&mut self, values: &[Value]) {
+        let [Way::Shuffle(shuffle)] = self.emitter.ways else { unreachable!("it shuffles") };
+        let index = shuffle.visit();
+        self.send_to(index, 0, values);
+    }
+
+    #[inline(always)]
+    fn send_to(&mut self, index: u16, hash: i32, values: &[Value]) {
+        let (outlet, printed) = (&self.emitter.part.outlets[0], self.emitter.part.printed[0]);
+        let contents = keep(values, printed, self.emitter.arena).with(hash);
+        let (root, child, arity) = (self.root, self.next_child(), values.len() as u16);
+        self.streams_used |= 1;
+        let lane = &mut self.emitter.lanes[lane(outlet, self.emitter.index, index)];
+        lane.sent.push(Sent { root, child, arity, contents, input: outlet.input });
+    }
+
+    #[inline(always)]
+    fn next_child(&mut self) -> Child {
+        let child = self.parent.step(self.next.0);
+        self.next.0 += self.next.1;
+        child
+    }
+
+    /// Sends a tuple over every outlet of its stream.
+    #[inline(never)]
+    fn send_to_each(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
         if let Some(said) = &mut self.said {
             *said = say(*said, stream, direct, values);
         }
-        let child = self.parent.step(self.next.0);
-        self.next.0 += self.next.1;
+        let child = self.next_child();
         let Some(stream) = stream else { return };
         if stream == self.emitter.part.late {
             self.note_late(values);
@@ -181,46 +283,16 @@ impl Output for OracleCollector<'_, '_> {
             self.highest = self.highest.max(values[usize::from(field)].as_int());
         }
         let part = self.emitter.part;
-        let printed = part.printed[usize::from(stream)];
-        let contents = match printed {
-            true => Contents::Print(fingerprint(values)),
-            false => Contents::Values { at: self.emitter.arena.len() as u32, hash: 0 },
-        };
+        let contents = keep(values, part.printed[usize::from(stream)], self.emitter.arena);
         let (root, arity) = (self.root, values.len() as u16);
         let mut reached = false;
-        for (nth, outlet) in part.outlets.iter().enumerate() {
-            if outlet.stream != stream {
-                continue;
-            }
-            let mut tuple = Sent { root, child, arity, contents, input: outlet.input };
-            let emitter = &mut *self.emitter;
-            let index = match (&outlet.grouping, direct, &mut emitter.ways[nth]) {
-                (Grouping::Fields(fields), None, _) => {
-                    let hash = hash_fields(values, fields);
-                    if let Contents::Values { hash: kept, .. } = &mut tuple.contents {
-                        *kept = hash;
-                    }
-                    owner(emitter.spread.group(hash), outlet.tasks, emitter.spread.groups)
-                }
-                (Grouping::Shuffle, None, Way::Shuffle(shuffle)) => shuffle.visit(),
-                _ => {
-                    reached |= self.send_seldom((nth, outlet), tuple, direct, values);
-                    continue;
-                }
-            };
-            emitter.lanes[lane(outlet, emitter.index, index)].sent.push(tuple);
-            reached = true;
+        for (nth, outlet) in part.outlets.iter().enumerate().filter(|of| of.1.stream == stream) {
+            let tuple = Sent { root, child, arity, contents, input: outlet.input };
+            reached |= self.send_over((nth, outlet), tuple, direct, values);
         }
-        if reached {
-            if !printed {
-                values.iter().for_each(|value| self.emitter.arena.push(value.clone()));
-            }
-            self.streams_used |= 1 << (stream % 64);
-        }
+        self.streams_used |= u64::from(reached) << (stream % 64);
     }
-}
 
-impl OracleCollector<'_, '_> {
     /// Passes on what there is to say of event time.
     #[cold]
     pub(crate) fn mark(&mut self, said: Value) {
@@ -242,16 +314,26 @@ impl OracleCollector<'_, '_> {
         });
     }
 
-    /// Sends a tuple over an outlet with any other grouping. Whether it reached somebody.
-    fn send_seldom(
+    /// Sends a tuple over an outlet. Whether it reached somebody.
+    fn send_over(
         &mut self,
         (nth, outlet): (usize, &Outlet),
-        tuple: Sent,
+        mut tuple: Sent,
         direct: Option<TaskId>,
         values: &[Value],
     ) -> bool {
-        let emitter = &mut *self.emitter;
+        let emitter = &mut self.emitter;
         let to = match (&outlet.grouping, direct) {
+            (Grouping::Fields(fields), None) => {
+                let hash = hash_fields(values, fields);
+                tuple.contents = tuple.contents.with(hash);
+                let index = owner(emitter.spread.group(hash), outlet.tasks, emitter.spread.groups);
+                index..index + 1
+            }
+            (Grouping::Shuffle, None) if let Way::Shuffle(shuffle) = &mut emitter.ways[nth] => {
+                let index = shuffle.visit();
+                index..index + 1
+            }
             (Grouping::All, None) => 0..outlet.tasks,
             (Grouping::Global, None) => 0..1,
             (Grouping::Direct, Some(task)) => {

@@ -101,12 +101,12 @@ impl EpochReplay<'_> {
         &self,
         entry: &Entry,
         outcome: Outcome,
-        after: &OracleCollector<'_, '_>,
+        after: &OracleCollector<'_>,
         undeclared: Option<u16>,
     ) -> Judged<()> {
-        let high = u16::from(after.streams_used >> 15 != 0) << 15;
-        let used = after.streams_used as u16 & 0x7fff | high;
-        let false_end = entry.ended & used != 0;
+        let high = || u16::from(after.streams_used >> 15 != 0) << 15;
+        let used = || after.streams_used as u16 & 0x7fff | high();
+        let false_end = entry.ended != 0 && entry.ended & used() != 0;
         let calm = outcome.is_ok() && after.asked == after.answers.len() && undeclared.is_none();
         if calm && !false_end && after.astray.is_none() {
             return Ok(());
@@ -122,7 +122,7 @@ impl EpochReplay<'_> {
         &self,
         entry: &Entry,
         outcome: Outcome,
-        after: &OracleCollector<'_, '_>,
+        after: &OracleCollector<'_>,
         undeclared: Option<u16>,
     ) -> Box<Violation> {
         let (task, tuple) = (self.task, entry.tuple());

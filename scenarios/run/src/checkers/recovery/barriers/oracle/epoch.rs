@@ -6,12 +6,14 @@ use std::sync::Arc;
 use stormglass_engine::api::component::{Bolt, Outcome, Spout};
 use stormglass_engine::api::time::{BEGINNING, TimeDomain, Timer};
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery};
+use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::model::ids::{CheckpointId, Child, Partition, Root, TaskId};
 use stormglass_engine::model::log::InputLog;
 use stormglass_sim::time::Instant;
 
 use super::collector::{Contents, Emitter, Lane, OracleCollector, Sent};
+use super::in_flight::senders;
 use super::twin::Twin;
 use super::{Oracle, Stage, reader};
 use crate::checkers::evaluation::code::{Code, Execution, Feed, Output as _, key_of};
@@ -20,7 +22,7 @@ use crate::checkers::evaluation::event_time::{Heard, SpoutTime, set_timer};
 use crate::checkers::evaluation::grouping::Way;
 use crate::checkers::evaluation::order_free::{Met, Waiting};
 use crate::checkers::evaluation::results::Results;
-use crate::checkers::evaluation::table::{KeyRow, Table};
+use crate::checkers::evaluation::table::Table;
 use crate::checkers::finding::{Disorder, Violation};
 use crate::checkers::recovery::barriers::direct::Due;
 use crate::checkers::recovery::barriers::history::{Entry, History, Look, Mark, TaskHistory};
@@ -32,7 +34,6 @@ pub(crate) struct Scratch {
     pub(crate) lanes: Vec<Lane>,
     /// By emitting component.
     pub(crate) arenas: Vec<Vec<Value>>,
-    key: Vec<Value>,
 }
 
 impl Clone for Scratch {
@@ -110,7 +111,7 @@ pub(crate) struct EpochReplay<'a> {
 }
 
 /// An execution of user code, as the oracle repeats it.
-pub(crate) type Running<'a, 'b, 'c> = Execution<'c, &'c mut OracleCollector<'a, 'b>>;
+pub(crate) type Running<'a, 'b> = Execution<'b, &'b mut OracleCollector<'a>>;
 
 pub(crate) type Judged<T> = Result<T, Box<Violation>>;
 
@@ -173,7 +174,8 @@ impl Oracle {
         let stage = &mut self.stages[usize::from(replay.task.0)];
         stage.set_up(&replay);
         let mut arena = std::mem::take(&mut scratch.arenas[id]);
-        let mut emitter = Emitter {
+        let answers = replay.answers();
+        let emitter = Emitter {
             part: &replay.dataflow.parts[id],
             component: replay.component,
             ways: &mut stage.ways,
@@ -184,6 +186,7 @@ impl Oracle {
             index: replay.index,
             late: &mut self.late,
         };
+        let mut out = OracleCollector::new(emitter, &answers);
         match stage.code.as_mut() {
             Some(Code::Spout(spout)) => {
                 let progress = Progress {
@@ -191,10 +194,9 @@ impl Oracle {
                     time: self.times[id].as_mut(),
                     remembered: &mut self.remembered[id],
                 };
-                replay.read(&self.log, progress, &mut emitter, spout.as_mut())?;
+                replay.read(&self.log, progress, &mut out, spout.as_mut())?;
             }
             Some(Code::Bolt(bolt)) => {
-                let (arenas, key) = (&scratch.arenas, &mut scratch.key);
                 let table = self.tables[id].as_mut().map(Arc::make_mut);
                 let own = &mut self.own[usize::from(replay.task.0)];
                 let code: (&mut dyn Bolt, _) = (bolt.as_mut(), stage.twin.as_mut());
@@ -204,12 +206,12 @@ impl Oracle {
                         topology.has_commutative_outputs() || topology.whole_input().is_some();
                     compares && replay.component.timing.clock.is_some()
                 });
-                replay.execute((arenas, met), key, table, own, &mut emitter, code)?;
+                replay.execute((&scratch.arenas, met), table, own, &mut out, code)?;
             }
             Some(Code::Sink) | None => match replay.component.kind {
                 ComponentKind::Sink(delivery) if !delivery.waits() => {
                     let (outputs, sums) =
-                        replay.direct(&scratch.arenas, emitter.lanes, &mut self.results[id])?;
+                        replay.direct(&scratch.arenas, out.emitter.lanes, &mut self.results[id])?;
                     if replay.dataflow.topology.has_commutative_outputs() {
                         let keyed = matches!(
                             replay.component.kind,
@@ -225,7 +227,7 @@ impl Oracle {
                 }
                 _ => {
                     let outputs =
-                        replay.sink(&scratch.arenas, emitter.lanes, &mut self.results[id])?;
+                        replay.sink(&scratch.arenas, out.emitter.lanes, &mut self.results[id])?;
                     if replay.dataflow.topology.has_commutative_outputs() {
                         outputs.iter().for_each(|output| self.results[id].publish(output.2));
                     }
@@ -262,24 +264,28 @@ impl EpochReplay<'_> {
     fn pieces(&self) -> impl Iterator<Item = &[Entry]> {
         self.of_task.entries.until(self.mark.entries)
     }
+    /// The tasks that send to it, each with its lane.
+    pub(super) fn channels(&self) -> impl Iterator<Item = (TaskId, usize)> {
+        let lane = |from| Some((from, self.dataflow.lane(from, self.component, self.index)?));
+        senders(&self.dataflow.topology, self.component).filter_map(lane)
+    }
     /// The answers that the task was given in the epoch.
     fn answers(&self) -> Vec<u64> {
         self.of_task.answers.until(self.mark.answers).flatten().copied().collect()
     }
 
     /// A spout task: the records of its partitions, from where the last checkpoint left off.
+    #[inline(never)]
     fn read(
         &self,
         log: &InputLog,
         Progress { positions, mut time, remembered }: Progress<'_>,
-        emitter: &mut Emitter<'_>,
+        out: &mut OracleCollector<'_>,
         spout: &mut dyn Spout,
     ) -> Judged<()> {
         let task = usize::from(self.index);
         let strategy = self.component.timing.source.map(|(.., strategy)| strategy);
         let is_end = |at: usize, next: u64| !log.endless && log.partitions[at].len() <= next;
-        let answers = self.answers();
-        let mut answered = 0;
         // The partition that was read last, and whether it is this task's: records come in batches.
         let mut last = (Partition(0), self.reads(0, positions));
         for piece in self.pieces() {
@@ -301,7 +307,7 @@ impl EpochReplay<'_> {
                         return Err(self.illegal(entry, Disorder::NextRecord(next)));
                     }
                     time.rests(at);
-                    let mut out = self.collector(entry, emitter, &[]);
+                    out.begin(entry.tuple(), 0);
                     let due = time.due(task, strategy, |at| is_end(at, positions[at]));
                     due.into_iter().for_each(|said| out.mark(said));
                     continue;
@@ -312,13 +318,12 @@ impl EpochReplay<'_> {
                     return Err(self.illegal(entry, Disorder::NextRecord(next)));
                 }
                 positions[at] += 1;
-                let given = take(&answers, &mut answered, entry);
-                let mut out = self.collector(entry, emitter, given);
+                out.begin(entry.tuple(), entry.answers);
                 if time.as_mut().is_some_and(|time| time.wakes(task, at)) {
                     out.mark(Value::Bool(true));
                 }
                 let own = remembered.get_mut(at..=at).unwrap_or_default();
-                let mut execution = Execution::new(&mut out, None, own);
+                let mut execution = Execution::new(&mut *out, None, own);
                 let outcome = record.map_or(Ok(()), |record| spout.next(record, &mut execution));
                 if let (Some(time), Some(strategy)) = (&mut time, &strategy) {
                     let may_say = time.read(task, at, execution.out.highest.take());
@@ -347,86 +352,144 @@ impl EpochReplay<'_> {
     }
 
     /// A bolt task: its inputs in the order in which it consumed them.
+    #[inline(never)]
     fn execute(
         &self,
         (arenas, mut met): (&[Vec<Value>], Option<&mut Vec<Met>>),
-        key: &mut Vec<Value>,
         mut table: Option<&mut Table>,
         own: &mut [Value],
-        emitter: &mut Emitter<'_>,
+        out: &mut OracleCollector<'_>,
         (bolt, mut twin): (&mut dyn Bolt, Option<&mut Twin>),
     ) -> Judged<()> {
-        let answers = self.answers();
-        let mut answered = 0;
-        let (feeds, mut channel) =
-            (Feed::all(&self.dataflow.topology, self.component), Channel::default());
-        let mut looks = self.of_task.looks(self.mark.entries).peekable();
-        let mut at = self.of_task.entries.start();
-        for piece in self.pieces() {
-            for entry in piece {
-                while let Some(look) = looks.next_if(|look| look.entries <= at) {
-                    self.look(table.as_deref(), look)?;
-                }
-                at += 1;
-                let given = take(&answers, &mut answered, entry);
-                if entry.root.is_timer() && entry.from == self.task {
-                    self.ring(entry, given, table.as_deref_mut(), own, emitter, bolt)?;
-                    continue;
-                }
-                let sent = self.receive(emitter.lanes, &mut channel, entry)?;
-                let feed = &feeds[usize::from(sent.input)];
-                let tuple = feed.tuple(entry.root, sent.values(&arenas[feed.from]));
-                if feed.timed {
-                    if entry.group().is_some() {
-                        return Err(self.wrong_group(entry, None));
-                    }
-                    let said = tuple.values.first().cloned().unwrap_or(Value::Null);
-                    let table = table.as_deref_mut();
-                    self.advance(entry, (said, given), table, own, emitter, bolt)?;
-                    continue;
-                }
-                let table = table.as_deref_mut().filter(|_| feed.keyed);
-                let hash = sent.hash();
-                let group = table.as_ref().map(|table| table.group(hash));
-                if group != entry.group().map(|group| group.0) {
-                    return Err(self.wrong_group(entry, group));
-                }
-                let mut execute = |row: Option<KeyRow<'_>>| {
-                    let place = (self.component, emitter.part, self.task);
-                    let twin = twin.as_mut().filter(|twin| !twin.is_done());
-                    let mut out = self.collector(entry, emitter, given);
-                    out.watermark = watermark(self.component, own);
-                    if let Some(met) = met.as_mut().filter(|_| out.watermark > BEGINNING) {
-                        met.push((entry.root, out.watermark));
-                    }
-                    let told = (given, out.watermark);
-                    let other =
-                        twin.and_then(|t| t.execute(place, &tuple, told, row.as_ref(), own));
-                    let mut execution = Execution::new(&mut out, row, own);
-                    execution.out.said = other.as_ref().map(|_| 0);
-                    let outcome = bolt.execute(&tuple, &mut execution);
-                    let judged = self.check(entry, outcome, execution.out, execution.undeclared);
-                    let judged = judged.and_then(|()| match &other {
-                        Some(other) => self.compare(entry, &execution.deed(), other),
-                        None => Ok(()),
-                    });
-                    (execution.changed, judged)
-                };
-                let (Some(table), Some(group)) = (table, group) else {
-                    execute(None).1?;
-                    continue;
-                };
-                let key = key_of(tuple.values, feed.grouping, key);
-                let mut judged = Ok(());
-                table.with_row(group, hash, key, |row| {
-                    let changed;
-                    (changed, judged) = execute(Some(row));
-                    changed
-                });
-                judged?;
+        let feeds = Feed::all(&self.dataflow.topology, self.component);
+        if let Some(table) = &table {
+            for (_, lane) in self.channels() {
+                table.prefetch(out.emitter.lanes[lane].sent.iter().map(Sent::hash));
             }
         }
-        looks.try_for_each(|look| self.look(table.as_deref(), look))
+        let mut from = self.of_task.entries.start();
+        // From one look at the state to the next, then to the cut.
+        for look in self.of_task.looks(self.mark.entries).map(Some).chain([None]) {
+            let until = look.map_or(self.mark.entries, |look| look.entries.max(from));
+            for mut rest in self.of_task.entries.range(from, until) {
+                while let Some(first) = rest.first() {
+                    out.watermark = watermark(self.component, own);
+                    if first.root.is_timer() && first.from == self.task {
+                        rest = &rest[1..];
+                        self.ring(first, table.as_deref_mut(), own, out, bolt)?;
+                        continue;
+                    }
+                    let (entries, lane, at) = self.receive(out.emitter.lanes, &mut rest)?;
+                    // What it emits goes to other lanes.
+                    let all = std::mem::take(&mut out.emitter.lanes[lane].sent);
+                    let feed = &feeds[usize::from(all[at].input)];
+                    let (inputs, arena) = (entries.iter().zip(&all[at..]), &arenas[feed.from][..]);
+                    if feed.timed {
+                        for (entry, sent) in inputs {
+                            let table = table.as_deref_mut();
+                            self.advance(entry, sent.values(arena), table, own, out, bolt)?;
+                        }
+                    } else {
+                        if let Some(met) = met.as_mut().filter(|_| out.watermark > BEGINNING) {
+                            met.extend(entries.iter().map(|entry| (entry.root, out.watermark)));
+                        }
+                        twin.take_if(|twin| twin.is_done());
+                        let table = table.as_deref_mut().filter(|_| feed.keyed);
+                        let twin = twin.as_deref_mut();
+                        self.tuples(inputs, (feed, arena), (table, own), out, bolt, twin)?;
+                    }
+                    out.emitter.lanes[lane].sent = all;
+                }
+            }
+            from = until;
+            look.map_or(Ok(()), |look| self.look(table.as_deref(), look))?;
+        }
+        Ok(())
+    }
+
+    /// Executes tuples of one input, whose values lie in this arena.
+    #[inline(never)]
+    fn tuples<'v>(
+        &self,
+        inputs: impl Iterator<Item = (&'v Entry, &'v Sent)>,
+        (feed, arena): (&Feed<'v>, &'v [Value]),
+        (table, own): (Option<&mut Table>, &mut [Value]),
+        out: &mut OracleCollector<'_>,
+        bolt: &mut dyn Bolt,
+        mut twin: Option<&mut Twin>,
+    ) -> Judged<()> {
+        let (mut tuple, mut gathered) = (feed.tuple(Root(0), &[]), Vec::new());
+        let Some(table) = table else {
+            for (entry, sent) in inputs {
+                (tuple.root, tuple.values) = (entry.root, sent.values(arena));
+                self.check_group(entry, None)?;
+                let execution = Execution::new(&mut *out, None, own);
+                self.run(entry, &tuple, execution, bolt, twin.as_deref_mut()).1?;
+            }
+            return Ok(());
+        };
+        for (entry, sent) in inputs {
+            (tuple.root, tuple.values) = (entry.root, sent.values(arena));
+            let found = table.find(sent.hash(), key_of(tuple.values, feed.key, &mut gathered));
+            self.check_group(entry, Some(found.group))?;
+            table.change(found, |row| {
+                let execution = Execution::new(&mut *out, Some(row), own);
+                self.run(entry, &tuple, execution, bolt, twin.as_deref_mut())
+            })?;
+        }
+        Ok(())
+    }
+
+    /// The engine must have updated the group that is due.
+    #[inline(always)]
+    fn check_group(&self, entry: &Entry, due: Option<u16>) -> Judged<()> {
+        match due == entry.group().map(|group| group.0) {
+            true => Ok(()),
+            false => Err(self.wrong_group(entry, due)),
+        }
+    }
+
+    /// Executes a tuple. Also returns whether the row may have changed.
+    #[inline(always)]
+    fn run(
+        &self,
+        entry: &Entry,
+        tuple: &Tuple<'_>,
+        mut execution: Running<'_, '_>,
+        bolt: &mut dyn Bolt,
+        twin: Option<&mut Twin>,
+    ) -> (bool, Judged<()>) {
+        execution.out.begin(entry.tuple(), entry.answers);
+        let judged = match twin.filter(|twin| !twin.is_done()) {
+            Some(twin) => self.run_twice(entry, tuple, &mut execution, bolt, twin),
+            None => {
+                let outcome = bolt.execute(tuple, &mut execution);
+                self.check(entry, outcome, execution.out, execution.undeclared)
+            }
+        };
+        (execution.changed, judged)
+    }
+
+    /// Executes a tuple by both copies of a bolt, and compares what they did.
+    #[inline(never)]
+    fn run_twice(
+        &self,
+        entry: &Entry,
+        tuple: &Tuple<'_>,
+        execution: &mut Running<'_, '_>,
+        bolt: &mut dyn Bolt,
+        twin: &mut Twin,
+    ) -> Judged<()> {
+        let place = (self.component, execution.out.emitter.part, self.task);
+        let told = (execution.out.answers, execution.out.watermark);
+        let (row, own) = execution.rows();
+        let other = twin.execute(place, tuple, told, row, own);
+        execution.out.said = Some(0);
+        let outcome = bolt.execute(tuple, execution);
+        let mine = execution.deed();
+        execution.out.said = None;
+        self.check(entry, outcome, execution.out, execution.undeclared)?;
+        other.map_or(Ok(()), |other| self.compare(entry, &mine, &other))
     }
 
     /// Event time comes: the timers that it reaches, in their order, then those behind hear of it.
@@ -434,14 +497,16 @@ impl EpochReplay<'_> {
     fn advance(
         &self,
         entry: &Entry,
-        (said, given): (Value, &[u64]),
+        values: &[Value],
         mut table: Option<&mut Table>,
         own: &mut [Value],
-        emitter: &mut Emitter<'_>,
+        out: &mut OracleCollector<'_>,
         bolt: &mut dyn Bolt,
     ) -> Judged<()> {
         let (component, topology) = (self.component, &self.dataflow.topology);
-        let mut out = self.collector(entry, emitter, given);
+        self.check_group(entry, None)?;
+        out.begin(entry.tuple(), entry.answers);
+        let said = values.first().unwrap_or(&Value::Null);
         out.next = (self.index.into(), component.parallelism.into());
         let Some(cell) = component.timing.clock.and_then(|slot| own.get_mut(usize::from(slot)))
         else {
@@ -449,7 +514,7 @@ impl EpochReplay<'_> {
         };
         let heard = Heard::of(topology, component, self.partitions);
         let before = cell_time(Some(&*cell));
-        let (now, idle) = heard.hear(cell, entry.from, &said);
+        let (now, idle) = heard.hear(cell, entry.from, said);
         out.watermark = watermark(component, own);
         let of_timers = |of| topology.component(of).timing.timers.is_some();
         if let Some(table) = &mut table
@@ -459,10 +524,10 @@ impl EpochReplay<'_> {
             table.overtaken |= table.next_timer(TimeDomain::Event, before, groups).is_some();
         }
         let until = now.map(|now| (TimeDomain::Event, now));
-        let (outcome, undeclared) = self.call(until, None, table, own, &mut out, bolt);
+        let (outcome, undeclared) = self.call(until, None, table, own, out, bolt);
         now.into_iter().for_each(|now| out.mark(Value::Int(now)));
         idle.into_iter().for_each(|idle| out.mark(Value::Bool(!idle)));
-        self.check(entry, outcome, &out, undeclared)
+        self.check(entry, outcome, out, undeclared)
     }
 
     /// The clock of the machine has reached timers: the task executes them by itself.
@@ -470,18 +535,16 @@ impl EpochReplay<'_> {
     fn ring(
         &self,
         entry: &Entry,
-        given: &[u64],
         table: Option<&mut Table>,
         own: &mut [Value],
-        emitter: &mut Emitter<'_>,
+        out: &mut OracleCollector<'_>,
         bolt: &mut dyn Bolt,
     ) -> Judged<()> {
-        let mut out = self.collector(entry, emitter, given);
-        out.watermark = watermark(self.component, own);
+        out.begin(entry.tuple(), entry.answers);
         let shown = out.answer();
         let until = Some((TimeDomain::Processing, (shown / 1_000_000) as i64));
-        let (outcome, undeclared) = self.call(until, Some(shown), table, own, &mut out, bolt);
-        self.check(entry, outcome, &out, undeclared)
+        let (outcome, undeclared) = self.call(until, Some(shown), table, own, out, bolt);
+        self.check(entry, outcome, out, undeclared)
     }
 
     /// Calls the timers up to a time, in their order. `shown` is what the wall clock has shown.
@@ -491,7 +554,7 @@ impl EpochReplay<'_> {
         mut shown: Option<u64>,
         mut table: Option<&mut Table>,
         own: &mut [Value],
-        out: &mut OracleCollector<'_, '_>,
+        out: &mut OracleCollector<'_>,
         bolt: &mut dyn Bolt,
     ) -> (Outcome, Option<u16>) {
         let groups = out.emitter.spread.groups;
@@ -499,19 +562,19 @@ impl EpochReplay<'_> {
         let (mut outcome, mut undeclared) = (Ok(()), None);
         while let Some(((domain, until), table)) = until.zip(table.as_deref_mut())
             && outcome.is_ok()
-            && let Some((at, group, hash, key)) = table.next_timer(domain, until, owned.clone())
+            && let Some((at, hash, key)) = table.next_timer(domain, until, owned.clone())
         {
             let slot = self.component.timing.timers.unwrap_or_default();
             if domain == TimeDomain::Event && at <= table.passed {
                 table.again.push((at, key.clone()));
             }
-            table.with_row(group, hash, &key, |mut row| {
+            table.with_row(hash, &key, |mut row| {
                 row.update(slot.into(), &mut |cell| set_timer(cell, (domain, at), false));
                 let mut execution = Execution::new(&mut *out, Some(row), own);
                 execution.clock = shown;
                 outcome = bolt.timer(&Timer { domain, at, key: &key }, &mut execution);
                 (undeclared, shown) = (undeclared.or(execution.undeclared), execution.clock);
-                true
+                (true, ())
             });
         }
         (outcome, undeclared)
@@ -526,6 +589,7 @@ impl EpochReplay<'_> {
     }
 
     /// A sink task: what has to become visible.
+    #[inline(never)]
     fn sink(
         &self,
         arenas: &[Vec<Value>],
@@ -533,19 +597,21 @@ impl EpochReplay<'_> {
         results: &mut Results,
     ) -> Judged<Vec<Output>> {
         let mut outputs = Vec::with_capacity(self.pieces().map(<[Entry]>::len).sum());
-        let (feeds, mut channel) =
-            (Feed::all(&self.dataflow.topology, self.component), Channel::default());
-        for piece in self.pieces() {
-            for entry in piece {
-                let sent = self.receive(lanes, &mut channel, entry)?;
-                let arena = || &arenas[feeds[usize::from(sent.input)].from];
-                let print = match sent.contents {
-                    Contents::Print(print) => print,
-                    Contents::Values { .. } => fingerprint(sent.values(arena())),
-                };
-                outputs.push((entry.root, entry.child, print));
-                if let Some(whole) = self.dataflow.topology.whole_input() {
-                    results.change(whole.change(sent.values(arena())));
+        let feeds = Feed::all(&self.dataflow.topology, self.component);
+        let whole = self.dataflow.topology.whole_input();
+        for mut rest in self.pieces() {
+            while !rest.is_empty() {
+                let (entries, lane, at) = self.receive(lanes, &mut rest)?;
+                let run = &lanes[lane].sent[at..][..entries.len()];
+                let arena = &arenas[feeds[usize::from(run[0].input)].from];
+                outputs.extend(run.iter().map(|sent| match sent.contents {
+                    Contents::Print(print) => (sent.root, sent.child, print),
+                    Contents::Values { .. } => {
+                        (sent.root, sent.child, fingerprint(sent.values(arena)))
+                    }
+                }));
+                if let Some(whole) = whole {
+                    run.iter().for_each(|sent| results.change(whole.change(sent.values(arena))));
                 }
             }
         }
@@ -564,14 +630,14 @@ impl EpochReplay<'_> {
             |delivery| matches!(self.component.kind, ComponentKind::Sink(of) if of == delivery);
         let (keyed, adds) = (is(Delivery::Idempotent), is(Delivery::Aggregating));
         let (mut outputs, mut sums, mut gathered) = (Vec::new(), Vec::new(), Vec::new());
-        let (feeds, mut channel) =
-            (Feed::all(&self.dataflow.topology, self.component), Channel::default());
+        let feeds = Feed::all(&self.dataflow.topology, self.component);
         for entry in self.pieces().flatten() {
-            let sent = self.receive(lanes, &mut channel, entry)?;
+            let (_, lane, at) = self.receive(lanes, &mut std::slice::from_ref(entry))?;
+            let sent = &lanes[lane].sent[at];
             let feed = &feeds[usize::from(sent.input)];
             let values = sent.values(&arenas[feed.from]);
             let key = match keyed || adds {
-                true => fingerprint(key_of(values, feed.grouping, &mut gathered)),
+                true => fingerprint(key_of(values, feed.key, &mut gathered)),
                 false => 0,
             };
             if adds {
@@ -586,44 +652,30 @@ impl EpochReplay<'_> {
         Ok((outputs, sums))
     }
 
-    /// Takes an input off its channel: it must be the first one there.
-    #[inline]
-    fn receive(&self, lanes: &mut [Lane], last: &mut Channel, entry: &Entry) -> Judged<Sent> {
-        if last.from != entry.from {
-            let lane = self.dataflow.lane(entry.from, self.component, self.index);
-            *last = Channel { from: entry.from, lane };
-        }
-        if let Some(lane) = last.lane.map(|at| &mut lanes[at])
-            && let Some(sent) = lane.sent.get(lane.next)
-            && sent.root == entry.root
-            && sent.child == entry.child
-        {
-            lane.next += 1;
-            return Ok(*sent);
-        }
-        Err(self.out_of_order(last.lane.and_then(|at| lanes[at].sent.get(lanes[at].next)), entry))
-    }
-
-    #[inline]
-    fn collector<'a, 'b>(
+    /// Takes the first of these executions, and those after it that came the same way, off their
+    /// channel: they must be the first tuples there. Returns them, their lane, and where they begin
+    /// in it.
+    fn receive<'e>(
         &self,
-        entry: &Entry,
-        emitter: &'b mut Emitter<'a>,
-        answers: &'b [u64],
-    ) -> OracleCollector<'a, 'b> {
-        OracleCollector {
-            emitter,
-            root: entry.root,
-            parent: entry.child,
-            next: (0, 1),
-            highest: None,
-            watermark: BEGINNING,
-            streams_used: 0,
-            answers,
-            asked: 0,
-            astray: None,
-            said: None,
+        lanes: &mut [Lane],
+        rest: &mut &'e [Entry],
+    ) -> Judged<(&'e [Entry], usize, usize)> {
+        let first = &rest[0];
+        let Some(lane) = self.dataflow.lane(first.from, self.component, self.index) else {
+            return Err(self.out_of_order(None, first));
+        };
+        let Lane { sent, next, .. } = &mut lanes[lane];
+        let (at, due) = (*next, &sent[*next..]);
+        let fits = |(entry, sent): &(&Entry, &Sent)| {
+            entry.from == first.from && sent.input == due[0].input && entry.tuple() == sent.tuple()
+        };
+        let run;
+        (run, *rest) = rest.split_at(rest.iter().zip(due).take_while(fits).count());
+        if run.is_empty() {
+            return Err(self.out_of_order(due.first(), first));
         }
+        *next += run.len();
+        Ok((run, lane, at))
     }
 }
 
@@ -639,19 +691,4 @@ fn cell_time(state: Option<&Value>) -> i64 {
         Some(Value::List(all)) => all.first().and_then(Value::as_int).unwrap_or(BEGINNING),
         _ => BEGINNING,
     }
-}
-
-/// The channel that the last input came on: most come in batches.
-#[derive(Default)]
-struct Channel {
-    from: TaskId,
-    lane: Option<usize>,
-}
-
-/// The answers to one execution.
-#[inline]
-fn take<'a>(answers: &'a [u64], taken: &mut usize, entry: &Entry) -> &'a [u64] {
-    let given = answers.get(*taken..*taken + usize::from(entry.answers)).unwrap_or(&[]);
-    *taken += given.len();
-    given
 }

@@ -75,7 +75,7 @@ impl Oracle {
 }
 
 /// The tasks that send to those of a component.
-fn senders<'a>(
+pub(super) fn senders<'a>(
     topology: &'a stormglass_engine::api::topology::Topology,
     component: &'a Component,
 ) -> impl Iterator<Item = TaskId> + 'a {
@@ -96,8 +96,7 @@ impl EpochReplay<'_> {
         if self.rested {
             return Ok(());
         }
-        for from in senders(&self.dataflow.topology, self.component) {
-            let Some(at) = self.dataflow.lane(from, self.component, self.index) else { continue };
+        for (from, at) in self.channels() {
             let rest = &lanes[at].sent[lanes[at].next..];
             let kept: Vec<(TaskId, InFlight)> = [self.task, from]
                 .into_iter()

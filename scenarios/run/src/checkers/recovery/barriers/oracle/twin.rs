@@ -34,20 +34,30 @@ pub(crate) struct Twin {
 /// A copy of a row: most have one cell.
 type Cells = SmallVec<[Value; 1]>;
 
+#[inline]
+fn copy(cells: &[Value]) -> Cells {
+    match cells {
+        [] => Cells::new(),
+        [one] => Cells::from_buf([one.clone()]),
+        all => Cells::from_vec(all.to_vec()),
+    }
+}
+
 /// What one copy did with an input.
 #[derive(PartialEq, Eq)]
 pub(crate) struct Deed {
     /// A digest of all that it emitted.
     said: u64,
     row: Option<Cells>,
-    own: Vec<Value>,
+    own: Cells,
 }
 
-impl Running<'_, '_, '_> {
+impl Running<'_, '_> {
     /// What was done by the copy that counts.
     pub(crate) fn deed(&self) -> Deed {
-        let (row, own) = self.state();
-        Deed { said: self.out.said.unwrap_or(0), row: row.map(Cells::from), own: own.to_vec() }
+        let (row, own) = self.rows();
+        let row = row.and_then(KeyRow::existing);
+        Deed { said: self.out.said.unwrap_or(0), row: row.map(copy), own: copy(own) }
     }
 }
 
@@ -79,8 +89,7 @@ impl Twin {
         own: &[Value],
     ) -> Option<(Deed, bool)> {
         self.left = self.left.checked_sub(1)?;
-        let (mut row, mut own) =
-            (row.map(|row| (Cells::from(&*row.cells), *row.exists)), own.to_vec());
+        let (mut row, mut own) = (row.map(|row| (copy(row.cells), *row.exists)), copy(own));
         let mut said =
             Said { component, part, task, answers: answers.iter(), watermark, digest: 0 };
         let row = row.as_mut().map(|(cells, exists)| KeyRow { cells, exists });
@@ -90,7 +99,7 @@ impl Twin {
             self.left = 0;
             return None;
         }
-        let row = execution.state().0.map(Cells::from);
+        let row = execution.rows().0.and_then(KeyRow::existing).map(copy);
         Some((Deed { said: said.digest, row, own }, self.survivor))
     }
 }
