@@ -57,6 +57,7 @@ impl From<WorkerOf> for Node {
 impl Process for Node {
     type Protocol = ClusterProtocol;
 
+    #[inline]
     fn on_event(&mut self, _lane: Lane, event: Event<Message>, cx: &mut Cx) {
         match self {
             Node::Coordinator(coordinator) => coordinator.on_event(event, cx),

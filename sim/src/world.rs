@@ -8,9 +8,10 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec;
+use core::hint::cold_path;
 
 use crate::chance::{Chance, Purpose};
-use crate::conn::Conns;
+use crate::conn::{Body, Conns};
 use crate::disk::{Disk, Owner};
 use crate::hash::Digest;
 use crate::machine::{Device, Domain, Machine, MachineSpec, Usage};
@@ -167,11 +168,13 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
         kernel.now = time;
         kernel.events += 1;
         if let Some(past) = &mut self.past {
+            cold_path();
             past.happens(time, kernel.queue.cause(handle));
             kernel.queue.cause_is(kernel.events);
         }
         let step = self.pop(handle);
         if self.past.is_some() {
+            cold_path();
             self.kernel.queue.cause_is(0);
         }
         if self.kernel.events == self.kernel.trace.next_mark {
@@ -186,28 +189,24 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
     fn pop(&mut self, handle: Handle) -> WorldStep {
         let kernel = &mut self.kernel;
         let envelope = kernel.queue.get(handle).expect("a popped item is parked");
-        let target = match envelope {
-            Envelope::Datagram { .. } => kernel.datagram_arrives(handle),
-            Envelope::Timer { owner, lane, .. } | Envelope::Event { owner, lane, .. } => {
-                let target = (owner.slot, *lane);
-                kernel.lives(*owner).then_some(target)
+        let (slot, lane, event) = match envelope {
+            Envelope::Datagram { .. } | Envelope::Timer { .. } | Envelope::Event { .. } => {
+                let Some((slot, lane)) = kernel.admitted(handle) else { return WorldStep::Handled };
+                (slot, lane, kernel.open(handle))
+            }
+            Envelope::Segment { conn, pipe, body: Body::Data(message) }
+                if let Some((slot, lane, peer)) = kernel.receiver(*conn, *pipe, message) =>
+            {
+                kernel.trace.mixer.both(kernel.now.0, envelope.kind());
+                (slot, lane, kernel.open_segment(handle, peer))
             }
             _ => return self.kernel_event(handle),
         };
-        let Some((slot, lane)) = target else {
-            let kind = kernel.queue.take(handle).map_or(0, |e| e.kind());
-            kernel.trace.mixer.both(kernel.now.0, kind);
-            return WorldStep::Handled;
-        };
-        if !kernel.admit(slot, lane, handle) {
-            kernel.trace.mixer.both(kernel.now.0, 1 | u64::from(slot) << 32);
-            return WorldStep::Handled;
-        }
-        let event = kernel.open(handle);
         self.run_handler(slot, lane, event)
     }
 
     /// Handles an event that is the kernel's business first, or only.
+    #[inline(never)]
     fn kernel_event(&mut self, handle: Handle) -> WorldStep {
         let kernel = &mut self.kernel;
         let envelope = kernel.queue.take(handle).expect("a popped item is parked");
@@ -263,13 +262,8 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
     #[inline(always)]
     fn deliver(&mut self, slot: u32, lane: Lane, event: Event<MessageOf<P>>) -> WorldStep {
         let kernel = &mut self.kernel;
-        let node = &kernel.nodes[slot as usize];
-        let owner = Owner { slot, incarnation: node.incarnation };
-        let free = node
-            .lanes
-            .get(usize::from(lane.0))
-            .is_some_and(|l| l.busy_until <= kernel.now && l.backlog.is_empty());
-        if free {
+        let owner = Owner { slot, incarnation: kernel.nodes[slot as usize].incarnation };
+        if kernel.is_free(slot, lane) {
             return self.handle(slot, lane, event);
         }
         self.deliver_later(owner, lane, event)
@@ -362,9 +356,11 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
         mixer.both(now.0, (trace::kind(&event) << 56) | place);
         trace::contents(&event, mixer);
         if self.describing {
+            cold_path();
             self.described = Some(alloc::format!("{me} {event:?}"));
         }
         if let Some(past) = &mut self.past {
+            cold_path();
             past.reaches(me, &event);
         }
         let clock = &kernel.machines[usize::from(me.machine.0)].clock;
@@ -386,10 +382,12 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
         let out_of_memory = cx.out_of_memory;
         self.kernel.nodes[slot as usize].process = Some(process);
         if out_of_memory {
+            cold_path();
             self.kernel.end(slot, Exit::OutOfMemory, false);
             return if yielded { WorldStep::Yielded } else { WorldStep::Handled };
         }
         if stopped {
+            cold_path();
             self.kernel.end(slot, Exit::Crashed, false);
             return WorldStep::Stopped(me);
         }

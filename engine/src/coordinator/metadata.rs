@@ -19,7 +19,7 @@ use crate::model::assignment::Assignment;
 use crate::model::checkpoint::{CheckpointKind, Completed, Origin};
 use crate::model::codec::{Decode, Encode};
 use crate::model::command::{Answer, Command, GenerationEnd, Goal, Request, TransactionProgress};
-use crate::model::files::{FileId, Part, Replicas};
+use crate::model::files::{FileId, FileRef, Part, Replicas};
 use crate::model::ids::{Attempt, CheckpointId, Generation};
 use crate::observation::Call;
 use crate::planted::{PlantedBug, Switches};
@@ -378,15 +378,27 @@ impl Metadata {
 
     /// Tasks that build on files of an older checkpoint know their replicas as they were then.
     fn with_known_replicas(&self, mut completed: Completed) -> Completed {
-        let (known, id) = (self.completed.iter(), completed.checkpoint);
-        let known = known.flat_map(|older| &older.parts).flat_map(|part| &part.files);
-        let known: SortedMap<FileId, Replicas> =
-            known.map(|file| (file.id, file.replicas)).collect();
-        for part in &mut completed.parts {
-            if part.files.iter().any(|file| file.id.checkpoint != id) {
-                for file in &mut Arc::make_mut(part).files {
-                    file.replicas = known.get(&file.id).copied().unwrap_or(file.replicas);
-                }
+        let id = completed.checkpoint;
+        let mut known: Option<SortedMap<FileId, Replicas>> = None;
+        let is_older = |file: &FileRef| file.id.checkpoint != id;
+        for (at, part) in completed.parts.iter_mut().enumerate() {
+            let same = |older: &Arc<Completed>| {
+                older.parts.get(at).is_some_and(|of| of.files == part.files)
+            };
+            // An idle task names what it named last time.
+            if !part.files.iter().any(is_older) || self.completed.last().is_some_and(same) {
+                continue;
+            }
+            let known = known.get_or_insert_with(|| {
+                let files = self
+                    .completed
+                    .iter()
+                    .flat_map(|older| &older.parts)
+                    .flat_map(|part| &part.files);
+                files.map(|file| (file.id, file.replicas)).collect()
+            });
+            for file in &mut Arc::make_mut(part).files {
+                file.replicas = known.get(&file.id).copied().unwrap_or(file.replicas);
             }
         }
         completed

@@ -157,8 +157,10 @@ impl<'a> Reader<'a> {
         &mut self,
         mut one: impl FnMut(&mut Self) -> Option<T>,
     ) -> Option<Vec<T>> {
-        let mut all = Vec::new();
-        for _ in 0..self.u32()? {
+        let count = self.u32()?;
+        // Damaged bytes may say any number.
+        let mut all = Vec::with_capacity((count as usize).min(self.0.len()).min(USUAL));
+        for _ in 0..count {
             all.push(one(self)?);
         }
         Some(all)

@@ -72,7 +72,8 @@ impl Membership {
         let reached = |voters: &[ReplicaId]| {
             let values = match voters {
                 [] => return None,
-                // The usual number needs no memory from the heap.
+                // The usual numbers need no memory from the heap.
+                [a] => return Some(of(*a)),
                 [a, b, c] => &mut [of(*a), of(*b), of(*c)][..],
                 _ => &mut voters.iter().map(|id| of(*id)).collect::<Vec<T>>()[..],
             };

@@ -258,7 +258,7 @@ fn is_source(role: &Role) -> bool {
 
 /// A task begins with this state. It had none, or an old one.
 fn begin(durable: u64, state: &TopicState, body: &mut Body, env: &mut Env) {
-    let (cluster, task) = (env.cluster.clone(), body.id);
+    let (cluster, task) = (env.cluster, body.id);
     if body.progress.is_some() {
         let before = core::mem::replace(body, Body::new(task, env));
         if let (Role::Source(source), Role::Source(before)) = (&mut body.role, &before.role) {
@@ -303,7 +303,7 @@ fn begin(durable: u64, state: &TopicState, body: &mut Body, env: &mut Env) {
 
 /// Another worker has made a transaction of a task.
 fn follow(transaction: &TaskTransaction, body: &mut Body, env: &mut Env) {
-    let cluster = env.cluster.clone();
+    let cluster = env.cluster;
     let component = cluster.topology.component_of(body.id);
     if let Role::Bolt(bolt) = &mut body.role {
         let fits = bolt.states.follow_changelog(&transaction.changes, component, env);

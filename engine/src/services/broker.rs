@@ -232,8 +232,7 @@ impl Broker {
         cx.spend(Lane(0), FETCH_CPU);
         let now = cx.elapsed();
         let limit = if cx.rare(RareEvent::FetchShort) { 1 } else { u64::from(fetch.limit) };
-        let mut ranges = Vec::with_capacity(fetch.from.len());
-        let mut gone = Vec::new();
+        let (mut ranges, mut gone) = (Vec::new(), Vec::new());
         for &(partition, from) in &fetch.from {
             self.note_repeats(partition, cx);
             let start = self.start(partition, now);

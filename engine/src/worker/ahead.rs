@@ -59,7 +59,7 @@ impl BoltTask {
         if reads.next().is_some_and(may_be_next) {
             return;
         }
-        let cluster = Arc::clone(env.cluster);
+        let cluster = env.cluster;
         let component = cluster.topology.component_of(task);
         if let Some(batch) = inputs.ready_at(has_rows, false).and_then(|at| inputs.waiting_at(at)) {
             reads.expect(batch, (task, component), env);

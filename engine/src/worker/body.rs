@@ -63,7 +63,7 @@ pub(crate) enum Stage {
 impl Body {
     /// A task without state.
     pub(crate) fn new(id: TaskId, env: &mut Env) -> Self {
-        let cluster = env.cluster.clone();
+        let cluster = env.cluster;
         let topology = &cluster.topology;
         let component = topology.component_of(id);
         let role = match &component.kind {
@@ -74,7 +74,7 @@ impl Body {
                 let mut bolt = bolt.clone();
                 bolt.prepare(id);
                 let inputs = Inputs::new(topology, component, id);
-                let states = States::new(&cluster, component, id);
+                let states = States::new(cluster, component, id);
                 Role::Bolt(Box::new(BoltTask {
                     bolt,
                     inputs,
@@ -88,7 +88,7 @@ impl Body {
             }
             ComponentKind::Sink(delivery) => {
                 let inputs = Inputs::new(topology, component, id);
-                Role::Sink(Box::new(Sink::new(id, inputs, *delivery, &cluster)))
+                Role::Sink(Box::new(Sink::new(id, inputs, *delivery, cluster)))
             }
         };
         let outbox = Outbox::new(component, id, env);

@@ -80,7 +80,7 @@ impl BoltTask {
         if first.is_none_or(|first| first > now as i64) && self.found.is_empty() {
             return Ok(());
         }
-        let cluster = Arc::clone(env.cluster);
+        let cluster = env.cluster;
         self.rung += 1;
         let (generation, group) = (env.generation, None);
         let (root, child) = (Root::timer(generation, self.rung), Child::tick(task.0.into()));
@@ -118,7 +118,7 @@ impl BoltTask {
         outbox: &mut Outbox,
         env: &mut Env,
     ) -> Result<(), Failed> {
-        let cluster = env.cluster.clone();
+        let cluster = env.cluster;
         let emitter = cluster.topology.component_of(data.from);
         let (from, source, generation) = (data.from, emitter.id, env.generation);
         let States { keyed, operator, clock, .. } = &mut self.states;

@@ -38,7 +38,7 @@ struct DurablePart {
 #[derive(Clone, Debug)]
 struct Waiting {
     checkpoint: CheckpointId,
-    part: Part,
+    part: Arc<Part>,
     /// The size of its own file, which is in memory, and its fingerprint.
     bytes: u64,
     print: u64,
@@ -85,18 +85,20 @@ impl Parts {
         let base = barrier.base.filter(|_| !barrier.kind.is_savepoint());
         let unchanged = |of: &&DurablePart| Some(of.checkpoint) == base && of.print == print;
         // An idle task has nothing to write: its file is there, and will be kept.
-        let (data, bytes, files) = match self.acknowledged.iter().find(unchanged) {
-            Some(last) => (None, last.bytes, last.part.files.clone()),
+        let (data, bytes, mut part) = match self.acknowledged.iter().find(unchanged) {
+            Some(last) => (None, last.bytes, Arc::clone(&last.part)),
             None => {
-                let data = snapshot.encode_with(print);
+                let (data, files) = (snapshot.encode_with(print), snapshot.base().to_vec());
                 let bytes = data.size();
-                (Some(data), bytes, snapshot.base().to_vec())
+                (Some(data), bytes, Arc::new(Part { task, state, stopped, inline: None, files }))
             }
         };
+        if part.state != state {
+            Arc::make_mut(&mut part).state = state;
+        }
         if env.cx.rare(RareEvent::PartDeclined) {
             return self.decline(checkpoint, AbortReason::Declined, env);
         }
-        let mut part = Part { task, state, stopped, inline: None, files };
         let mut missing = Vec::new();
         let inline = matches!(env.cluster.state.backend, Backend::Memory);
         if inline && bytes > MEMORY_MOST {
@@ -107,6 +109,7 @@ impl Parts {
             return self.decline(checkpoint, AbortReason::Declined, env);
         }
         if let Some(data) = data {
+            let part = Arc::make_mut(&mut part);
             if inline {
                 part.inline = Some(data);
             } else {
@@ -125,8 +128,9 @@ impl Parts {
     pub(crate) fn stored(&mut self, id: FileId, replicas: Replicas, env: &mut Env) {
         for waiting in &mut self.waiting {
             waiting.missing.retain(|missing| *missing != id);
-            for file in waiting.part.files.iter_mut().filter(|file| file.id == id) {
-                file.replicas = replicas;
+            if waiting.part.files.iter().any(|file| file.id == id) {
+                let files = Arc::make_mut(&mut waiting.part).files.iter_mut();
+                files.filter(|file| file.id == id).for_each(|file| file.replicas = replicas);
             }
         }
         self.acknowledge(env);
@@ -163,7 +167,7 @@ impl Parts {
         let done = |w: &Waiting| w.missing.is_empty() && w.awaits_receiver.is_none();
         while let Some(at) = self.waiting.iter().position(done) {
             let Waiting { checkpoint, part, bytes, print, .. } = self.waiting.remove(at);
-            let (generation, attempt, part) = (env.generation, env.attempt, Arc::new(part));
+            let (generation, attempt) = (env.generation, env.attempt);
             if part.inline.is_none() {
                 let part = part.clone();
                 self.acknowledged.push(DurablePart { checkpoint, part, bytes, print });

@@ -195,7 +195,7 @@ impl File {
 /// What of the savepoint that the job started from is a task's now, if that is what it restores: of
 /// all tasks of its component there were.
 pub(crate) fn share(task: TaskId, of: &Completed, env: &mut Env) -> Option<Snapshot> {
-    let cluster = env.cluster.clone();
+    let cluster = env.cluster;
     let origin = cluster.origin.as_ref()?;
     if origin.completed.checkpoint != of.checkpoint {
         return None;

@@ -160,7 +160,7 @@ impl Source {
 
     /// Takes its positions from a snapshot, or starts at the beginning of its partitions.
     pub(crate) fn restore(&mut self, snapshot: &Snapshot, from_checkpoint: bool, env: &mut Env) {
-        let cluster = env.cluster.clone();
+        let cluster = env.cluster;
         let component = cluster.topology.component_of(self.task);
         let kept = SourceState::decode(component, &cluster.recovery, snapshot.operator.as_ref());
         if snapshot.operator.is_some() && !env.cx.bug(PlantedBug::SourceTimeForgotten) {
@@ -332,7 +332,7 @@ impl Source {
         if self.ended {
             return Ok(());
         }
-        let cluster = env.cluster.clone();
+        let cluster = env.cluster;
         let component = cluster.topology.component_of(self.task);
         let count: u64 = records.ranges.iter().map(|(_, from, to)| to - from).sum();
         env.work(self.task, component.cpu, count);

@@ -221,9 +221,8 @@ impl States {
         snapshot: &mut Snapshot,
         env: &mut Env,
     ) {
-        let (cluster, generation) = (env.cluster.clone(), env.generation);
-        let component = cluster.topology.component_of(task);
-        snapshot.states = declared(component);
+        let generation = env.generation;
+        snapshot.states = declared(env.cluster.topology.component_of(task));
         snapshot.operator = self.operator.as_mut().map(OperatorState::snapshot);
         if let Some(state) = self.keyed.as_mut().map(Arc::make_mut) {
             self.backing.cut(checkpoint, state, snapshot, env);

@@ -189,7 +189,7 @@ impl Task {
         let Body { id, role: Role::Bolt(bolt), outbox, .. } = &mut self.body else { return Ok(()) };
         bolt.armed = None;
         if may_execute {
-            let cluster = env.cluster.clone();
+            let cluster = env.cluster;
             bolt.ring(*id, cluster.topology.component_of(*id), outbox, env)?;
             bolt.states.executed(env);
         }
@@ -366,7 +366,7 @@ impl Task {
     fn execute(&mut self, data: &Arc<Data>, env: &mut Env) -> Result<(), Failed> {
         let Body { id, role, outbox, .. } = &mut self.body;
         if !data.batch.is_empty() {
-            let cluster = env.cluster.clone();
+            let cluster = env.cluster;
             let component = cluster.topology.component_of(*id);
             outbox.refresh_loads(env);
             env.work(*id, component.cpu, data.batch.len() as u64);

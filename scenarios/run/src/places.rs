@@ -267,8 +267,13 @@ impl Places {
 
     /// All processes of a role, by number.
     pub fn all(&self, role: Role) -> Vec<NodeId> {
+        self.each(role).collect()
+    }
+
+    /// The same, one by one.
+    pub(crate) fn each(&self, role: Role) -> impl Iterator<Item = NodeId> + Clone + use<> {
         let (first, members, shared) = self.members(role);
-        (0..members).map(|number| nth(first, number, shared)).collect()
+        (0..members).map(move |number| nth(first, number, shared))
     }
 
     pub(crate) fn single(&self, role: Role) -> NodeId {
@@ -376,7 +381,7 @@ impl Places {
         for &node in &cluster.stores {
             world.boot(node, Node::Store(Box::new(Store::new(Arc::clone(&cluster)))));
         }
-        for node in self.all(Role::Table) {
+        for node in self.each(Role::Table) {
             world.boot(node, Node::TableNode(Box::new(TableNode::new(Arc::clone(&cluster)))));
         }
         let receiver = Receiver::new(scenario.sink).with_messages(topology);
@@ -398,16 +403,16 @@ impl Places {
             world.boot(node, Node::Writer(Box::new(writer)));
         }
         let until = Instant::ZERO + input::duration(log);
-        for node in self.all(Role::Client) {
+        for node in self.each(Role::Client) {
             let work = Work::Registers { registers: REGISTERS, pause: CLIENT_PAUSE, until };
             world.boot(node, Node::Client(Client::new(Arc::clone(&cluster), work)));
         }
-        for node in self.all(Role::QueryClient) {
+        for node in self.each(Role::QueryClient) {
             let work = wiring::queries(scenario, topology, log);
             let client = QueryClient::new(Arc::clone(&cluster), work);
             world.boot(node, Node::Query(Box::new(client)));
         }
-        for node in self.all(Role::Operator) {
+        for node in self.each(Role::Operator) {
             let script = wiring::script(self, topology, plan);
             let client = Client::new(Arc::clone(&cluster), Work::Script(script));
             world.boot(node, Node::Client(client));

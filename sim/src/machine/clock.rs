@@ -145,8 +145,13 @@ impl Clock {
 /// The wall clock.
 impl Clock {
     /// What the wall clock shows at a true instant.
+    #[inline]
     pub(crate) fn wall(&self, now: Instant) -> Instant {
-        Instant(u64::try_from(self.face(now).max(0)).unwrap_or(u64::MAX))
+        let face = match self.frozen.is_none() && self.shifts.is_empty() {
+            true => i128::from(self.monotonic(now).0) + self.wall_offset,
+            false => self.face(now),
+        };
+        Instant(u64::try_from(face.max(0)).unwrap_or(u64::MAX))
     }
 
     /// What the wall clock would show if it never stood still.

@@ -57,6 +57,9 @@ impl Memory {
     /// From now on a part of the process needs so many bytes at a site.
     pub(crate) fn reserve(&mut self, now: Instant, site: u16, part: u32, bytes: u64) -> Answer {
         let held = self.held.get(&(site, part)).copied().unwrap_or(0);
+        if bytes == held {
+            return Answer::Granted;
+        }
         if bytes > held
             && let Some(at) = self.refusals.iter().position(|refusal| refusal.site == site)
         {

@@ -5,6 +5,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::hint::cold_path;
 
 use crate::chance::{Chance, Draws, Purpose};
 use crate::conn::{Body, Conns};
@@ -291,6 +292,36 @@ impl<P: Process> Kernel<P> {
     pub(crate) fn lives(&self, owner: Owner) -> bool {
         let node = self.nodes.get(owner.slot as usize);
         node.is_some_and(|n| n.alive && n.incarnation == owner.incarnation)
+    }
+
+    /// Whether a lane exists, has nothing to do, and nothing waits for it.
+    #[inline(always)]
+    pub(crate) fn is_free(&self, slot: u32, lane: Lane) -> bool {
+        let lane = self.nodes[slot as usize].lanes.get(usize::from(lane.0));
+        lane.is_some_and(|lane| lane.busy_until <= self.now && lane.backlog.is_empty())
+    }
+
+    /// The process and lane that take a parked datagram, timer or event now. If there is none, it
+    /// is dropped or waits.
+    #[inline(always)]
+    pub(crate) fn admitted(&mut self, handle: Handle) -> Option<(u32, Lane)> {
+        let target = match self.queue.get(handle) {
+            Some(Envelope::Timer { owner, lane, .. } | Envelope::Event { owner, lane, .. }) => {
+                self.lives(*owner).then_some((owner.slot, *lane))
+            }
+            _ => self.datagram_arrives(handle),
+        };
+        let Some((slot, lane)) = target else {
+            cold_path();
+            let kind = self.queue.take(handle).map_or(0, |e| e.kind());
+            self.trace.mixer.both(self.now.0, kind);
+            return None;
+        };
+        if !self.admit(slot, lane, handle) {
+            self.trace.mixer.both(self.now.0, 1 | u64::from(slot) << 32);
+            return None;
+        }
+        target
     }
 
     /// Whether a lane takes an event now; if not, the event waits for it.

@@ -102,6 +102,7 @@ impl RareEvents {
 
 impl RareEvent {
     /// Each process has draws of its own, so that one that asks more often changes no other's.
+    #[cold]
     fn draw(&mut self, node: NodeId) -> bool {
         let at = match self.asked.binary_search_by_key(&node, |asked| asked.0) {
             Ok(at) => at,

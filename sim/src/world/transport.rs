@@ -6,6 +6,7 @@ use crate::fault::{MessageAction, Tampering};
 use crate::node::{
     CloseReason, ConnId, Event, Lane, MachineId, Message, MessageOf, NodeId, Process, WriteError,
 };
+use crate::queue::Handle;
 use crate::time::{Instant, Span};
 use crate::world::kernel::{Envelope, Kernel};
 
@@ -446,6 +447,35 @@ impl<P: Process> Kernel<P> {
                 self.queue.recall(handle);
             }
         }
+    }
+
+    /// The process and lane that take a message out of a pipe at once, and its sender. So it is
+    /// for most messages; [`Kernel::segment`] handles all cases, and moves the message more often.
+    #[inline(always)]
+    pub(crate) fn receiver(
+        &self,
+        id: u64,
+        pipe: u8,
+        message: &MessageOf<P>,
+    ) -> Option<(u32, Lane, NodeId)> {
+        let (ends, pipe) = (&self.conns.look(id)?.ends, usize::from(pipe));
+        let End { slot, incarnation, phase, .. } = ends[1 - pipe];
+        let lane = message.lane();
+        let is_open = phase == Phase::Open && self.lives(Owner { slot, incarnation });
+        (is_open && self.is_free(slot, lane)).then_some((slot, lane, ends[pipe].node))
+    }
+
+    /// A parked message of a pipe as the event that its [`Kernel::receiver`] sees.
+    #[inline(always)]
+    pub(crate) fn open_segment(&mut self, handle: Handle, peer: NodeId) -> Event<MessageOf<P>> {
+        self.queue.take_part(handle, |envelope| {
+            if let Envelope::Segment { conn, body, .. } = envelope
+                && let Body::Data(message) = core::mem::replace(body, Body::Finish)
+            {
+                return Event::Received { conn: ConnId(*conn), peer, message };
+            }
+            unreachable!("only messages have a receiver")
+        })
     }
 
     /// Something comes out of a pipe.

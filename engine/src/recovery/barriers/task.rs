@@ -70,7 +70,7 @@ impl Participation for Snapshots {
             return;
         }
         self.origin = Some(completed.clone());
-        let cluster = env.cluster.clone();
+        let cluster = env.cluster;
         let component = cluster.topology.component_of(body.id);
         if States::starts_empty(component, env) {
             self.begin(States::nothing_yet(component), Some(*permit), body, env);
@@ -259,7 +259,7 @@ impl Snapshots {
         match &mut body.role {
             Role::Source(source) => source.restore(&snapshot, permit.is_some(), env),
             Role::Bolt(bolt) => {
-                let cluster = env.cluster.clone();
+                let cluster = env.cluster;
                 let component = cluster.topology.component_of(id);
                 if !bolt.states.restore(&snapshot, component, env) {
                     return false;

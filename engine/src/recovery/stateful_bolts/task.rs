@@ -108,7 +108,7 @@ impl Participation for Commits {
         deployment: &Deployment,
         env: &mut Env,
     ) -> bool {
-        let cluster = env.cluster.clone();
+        let cluster = env.cluster;
         let component = cluster.topology.component_of(body.id);
         let fits = match &mut body.role {
             Role::Bolt(bolt) => bolt.states.restore(&snapshot, component, env),

@@ -35,7 +35,7 @@ impl Source {
     /// Takes records at once if some are due, else when the next ones are. Like a broker it says
     /// after a while that there is nothing.
     pub(super) fn read_alone(&mut self, fetch: &Fetch, env: &mut Env) {
-        let medium = &env.cluster.clone().medium;
+        let medium = &env.cluster.medium;
         let &Fetch { task, generation, ref from, limit, lane } = fetch;
         let now = env.cx.elapsed();
         let due = |&(partition, from): &(Partition, u64)| {

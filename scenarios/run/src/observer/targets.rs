@@ -64,7 +64,7 @@ impl TargetResolver<'_> {
             Target::Now(actor) => self.actor(*actor, context),
             Target::SupervisorOf(of) => {
                 let worker = self.resolve(of, context)?;
-                let mut all = self.places.all(Role::Supervisor).into_iter();
+                let mut all = self.places.each(Role::Supervisor);
                 all.find(|supervisor| supervisor.machine == worker.machine)
             }
             Target::It => context.by,

@@ -77,8 +77,7 @@ pub(super) fn cluster(
 
 fn table(places: &Places, scenario: &Scenario) -> Option<TableCluster> {
     let zone = |machine| places.stands(machine).map_or(0, |(_, zone)| zone);
-    let nodes: Vec<_> =
-        places.all(Role::Table).into_iter().map(|of| (of, zone(of.machine))).collect();
+    let nodes: Vec<_> = places.each(Role::Table).map(|of| (of, zone(of.machine))).collect();
     let workers = places.machines_of(Role::Supervisor).into_iter().map(|of| (of, zone(of)));
     let workers = workers.collect();
     (!nodes.is_empty()).then_some(TableCluster { nodes, workers, settings: scenario.table })

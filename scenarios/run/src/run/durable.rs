@@ -79,7 +79,7 @@ impl Run {
     }
 
     pub(super) fn metadata(&self) -> impl Iterator<Item = &Metadata> {
-        let coordinators = self.places.all(Role::Coordinator).into_iter();
+        let coordinators = self.places.each(Role::Coordinator);
         coordinators.filter_map(|node| match self.world.process(node)? {
             Node::Coordinator(coordinator) => Some(coordinator.metadata()),
             _ => None,
@@ -89,7 +89,7 @@ impl Run {
     /// The intact copies of a file of a checkpoint, as the stores read them.
     pub(super) fn intact_copies(&self, file: &FileRef) -> impl Iterator<Item = Payload> {
         let (path, print) = (store::path_of(file.id), file.print);
-        let stores = self.places.all(Role::Store).into_iter();
+        let stores = self.places.each(Role::Store);
         let copies = stores.filter_map(move |at| self.world.cached_file(at.machine, &path));
         copies.filter(move |copy| checksum(copy) == print)
     }

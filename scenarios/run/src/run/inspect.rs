@@ -96,7 +96,7 @@ impl Run {
     }
 
     fn table_nodes(&self) -> Vec<(NodeId, LatestRows)> {
-        let nodes = self.places.all(Role::Table).into_iter();
+        let nodes = self.places.each(Role::Table);
         let rows = nodes.filter_map(|node| match self.world.process(node)? {
             Node::TableNode(table) => Some((node, table.rows().clone())),
             _ => None,
@@ -127,7 +127,7 @@ impl Run {
 
     fn trees(&self) -> Vec<TreeLook> {
         let mut all = Vec::new();
-        for node in self.places.all(Role::Worker) {
+        for node in self.places.each(Role::Worker) {
             let Some(Node::Worker(worker)) = self.world.process(node) else { continue };
             all.extend(worker.trees().filter(|(_, trees)| *trees > 0).map(|(task, trees)| {
                 let read = self.world.watcher().metrics.executions(task);
@@ -140,8 +140,8 @@ impl Run {
     /// Tasks that wait for credit from those that they send to, while no other has anything to do.
     /// Some need seconds of CPU time.
     fn stalled(&self) -> u64 {
-        let (workers, mut all) = (self.places.all(Role::Worker), 0);
-        if workers.iter().any(|node| self.world.is_working(node.machine)) {
+        let (workers, mut all) = (self.places.each(Role::Worker), 0);
+        if workers.clone().any(|node| self.world.is_working(node.machine)) {
             return 0;
         }
         for node in workers {
@@ -164,7 +164,7 @@ impl Run {
         let medium = self.setup.scenario.input.medium;
         let is_hidden = matches!(medium, Medium::Queue | Medium::GrowingFiles);
         let mut all = Vec::new();
-        for node in self.places.all(Role::Worker) {
+        for node in self.places.each(Role::Worker) {
             let Some(Node::Worker(worker)) = world.process(node) else { continue };
             if worker.generation() != protocols.generations.generation {
                 continue;
@@ -285,7 +285,7 @@ impl Run {
 
     /// What is wrong with the files of retained checkpoints.
     pub(super) fn flawed_files(&mut self) -> Vec<FileLook> {
-        let stores = self.places.all(Role::Store).into_iter();
+        let stores = self.places.each(Role::Store);
         let edits = stores.map(|store| self.world.disk_edits(store.machine)).sum();
         let newest = self.newest_metadata().and_then(Metadata::latest).map(|of| of.checkpoint);
         // A killed topology keeps none.
@@ -380,8 +380,8 @@ impl Run {
     /// A checkpoint has completed: none of the files that it names was volatile.
     pub(super) fn look_at_completed(&mut self) {
         let Some(completed) = self.completed.last().cloned() else { return };
-        let stores = self.places.all(Role::Store);
         for (id, store) in std::mem::take(&mut self.volatile) {
+            let stores = self.places.all(Role::Store);
             let named = |file: &&FileRef| {
                 file.id == id && file.replicas.iter().any(|at| stores[usize::from(at)] == store)
             };

@@ -50,7 +50,7 @@ impl Run {
     /// At the end of a run that is not complete: who is out for good.
     pub(super) fn prove(&mut self) {
         let quorum = self.no_quorum();
-        let receivers = self.places.all(Role::Receiver).into_iter();
+        let receivers = self.places.each(Role::Receiver);
         let log = receivers.filter_map(|node| self.destroyed(node, RECEIVER_LOG)).next();
         let outputs = log.map(|log| Proof::Outputs { log });
         for proof in quorum.into_iter().chain(outputs) {

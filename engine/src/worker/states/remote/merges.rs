@@ -94,8 +94,8 @@ fn merge(task: TaskId, files: &[Payload], changes: Snapshot, env: &mut Env) -> O
     all.push(changes);
     let mut whole = Snapshot::over(all)?;
     // The groups weigh what their rows weigh: only state knows that.
-    let cluster = env.cluster.clone();
-    let mut state = States::new(&cluster, cluster.topology.component_of(task), task).keyed?;
+    let cluster = env.cluster;
+    let mut state = States::new(cluster, cluster.topology.component_of(task), task).keyed?;
     let state = Arc::make_mut(&mut state);
     whole.groups.iter().all(|group| state.restore(group)).then(|| {
         whole.groups = state.snapshot();

@@ -102,7 +102,7 @@ pub(crate) struct TaskHistory {
     pub(crate) answers: Chunks<u64>,
     marks: Vec<Mark>,
     /// What is in its parts of checkpoints, as it was observed, and who acknowledged them.
-    parts: Vec<(CheckpointId, Witness)>,
+    parts: Vec<(Witness, CheckpointId)>,
     looks: Vec<Look>,
 }
 
@@ -128,7 +128,7 @@ impl TaskHistory {
     }
     /// What was reported of its part of a checkpoint.
     pub(crate) fn part(&self, checkpoint: CheckpointId) -> impl Iterator<Item = &Witness> {
-        self.parts.iter().filter(move |(id, _)| *id == checkpoint).map(|(_, seen)| seen)
+        self.parts.iter().filter(move |(_, id)| *id == checkpoint).map(|(seen, _)| seen)
     }
     /// The next records that its cut holds, of each partition that it reads.
     pub(crate) fn positions(&self, checkpoint: CheckpointId) -> impl Iterator<Item = Root> {
@@ -167,7 +167,7 @@ impl TaskHistory {
 
     fn forget(&mut self, mut covered: impl FnMut(CheckpointId) -> bool) {
         self.marks.retain(|mark| !covered(mark.checkpoint));
-        self.parts.retain(|(id, _)| !covered(*id));
+        self.parts.retain(|(_, id)| !covered(*id));
     }
 }
 
@@ -255,7 +255,7 @@ impl History {
             | Observation::OperatorCut { task, generation, checkpoint, .. }
             | Observation::InFlight { task, generation, checkpoint, .. } => {
                 let Some(history) = self.live(task, generation) else { return };
-                history.parts.push((checkpoint, *seen));
+                history.parts.push((*seen, checkpoint));
             }
             Observation::Restored { task, generation, attempt, .. } => {
                 let Some(history) = self.live(task, generation) else { return };
@@ -267,7 +267,7 @@ impl History {
             }
             Observation::CheckpointAcked { checkpoint, task, .. } => {
                 let Some(history) = self.tasks.get_mut(usize::from(task.0)) else { return };
-                history.parts.push((checkpoint, *seen));
+                history.parts.push((*seen, checkpoint));
             }
             Observation::Queried { task, generation, hash, key, row, .. }
             | Observation::RowSaved { task, generation, hash, key, row } => {
