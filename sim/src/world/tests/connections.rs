@@ -1,8 +1,10 @@
 //! Connections: order, buffers, cuts, patience, resets.
 
 use super::*;
+use crate::conn::Body;
 use crate::node::{CloseReason, ConnId, WriteError};
-use crate::world::Ended;
+use crate::world::kernel::Envelope;
+use crate::world::{Ended, WorldStep};
 
 /// Connects to B and writes `0..20` when asked to by a timer's token, or at once.
 fn caller(me: &mut Actor, _: Lane, event: Event<Say>, cx: Cx<'_>) {
@@ -355,4 +357,44 @@ fn an_acceptor_learns_of_a_crash_whenever_it_comes() {
         let count = |what: &str| lab.seen(B).iter().filter(|t| t.starts_with(what)).count();
         assert_eq!(count("Accepted"), count("Closed"), "crashed at {at}00 us");
     }
+}
+
+/// Most messages go past `Kernel::segment`, which handles all cases.
+#[test]
+fn the_short_way_delivers_a_message_only_where_the_general_one_does() {
+    let slow: Script = |me, _, event, cx| {
+        if let Event::Received { conn, .. } = event {
+            cx.spend(Lane(0), Span::micros(400));
+            me.memory.push(conn.0);
+            if me.memory.len() == 12 {
+                cx.close(conn);
+            }
+        }
+    };
+    let (mut short, mut general) = (0, 0);
+    for crash_after in 0..40 {
+        let mut lab = lab_with(lossy(), caller, slow);
+        while lab.step() != WorldStep::Idle {
+            if lab.events() == crash_after {
+                lab.hurt(Fault::Crash { node: B });
+                lab.hurt(Fault::Start { node: B });
+            }
+            for envelope in lab.kernel.queue.items() {
+                let Envelope::Segment { conn, pipe, body } = envelope else { continue };
+                let Body::Data(message) = body else { continue };
+                let Some(taken) = lab.kernel.receiver(*conn, *pipe, message) else {
+                    general += 1;
+                    continue;
+                };
+                short += 1;
+                let delivery = lab.kernel.clone().segment(*conn, (*pipe).into(), body.clone());
+                let Some((slot, lane, Event::Received { peer, .. })) = delivery else {
+                    panic!("after a crash at event {crash_after}: {delivery:?}");
+                };
+                assert_eq!((slot, lane, peer), taken);
+                assert!(!lab.is_lane_busy(B, lane));
+            }
+        }
+    }
+    assert!(short > 0 && general > 0, "{short} and {general} messages");
 }
