@@ -2,7 +2,7 @@
 //!
 //! A world is plain data: it can be cloned at any instant between two events, and original and
 //! clone then go through the same history, in any order, on any thread. Bulk is shared and copied
-//! on write, processes included, so a clone costs little more than its pending events.
+//! on write, so a clone costs little more than its processes and pending events.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -377,7 +377,7 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
             exits: None,
             blocked: lane,
         };
-        Arc::make_mut(&mut process).on_event(lane, event, &mut cx);
+        process.on_event(lane, event, &mut cx);
         let (stopped, yielded, exits) = (cx.stopped, cx.yielded, cx.exits);
         let out_of_memory = cx.out_of_memory;
         self.kernel.nodes[slot as usize].process = Some(process);

@@ -1,5 +1,6 @@
 //! The kernel: all of a world but its watcher.
 
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::string::String;
@@ -145,7 +146,7 @@ pub(crate) struct Node<P> {
     /// When its last life ended.
     pub(crate) died: Option<Instant>,
     /// The process; absent while it is down, and while its handler runs.
-    pub(crate) process: Option<Arc<P>>,
+    pub(crate) process: Option<Box<P>>,
     /// What the init system starts; none if a parent launches it.
     pub(crate) image: Option<Arc<P>>,
     pub(crate) parent: Option<Owner>,
@@ -415,7 +416,7 @@ impl<P: Process> Kernel<P> {
         self.turnover += 1;
         node.incarnation += 1;
         node.alive = true;
-        node.process = Some(image);
+        node.process = Some(Box::new(Arc::unwrap_or_clone(image)));
         node.parent = parent;
         node.paused_until = Instant::ZERO;
         node.departs = self.now;
