@@ -44,6 +44,7 @@ impl Supervisor {
     }
 
     /// Reacts to one event.
+    #[inline(never)]
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         match event {
             Event::Start if cx.now() < self.begins => {

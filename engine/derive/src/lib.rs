@@ -159,11 +159,11 @@ fn parse(input: TokenStream) -> Type {
     let attributes = tokens.attributes();
     tokens.skip_visibility();
     let is_enum = tokens.word() == "enum";
-    let name = tokens.word();
+    let (name, hot) = (tokens.word(), attributes.hot);
     if !is_enum {
         let (fields, is_tuple) = tokens.body();
         let variants = vec![Variant { name: String::new(), fields, is_tuple, attributes }];
-        return Type { name, variants, is_enum, prefix: String::new(), hot: false };
+        return Type { name, variants, is_enum, prefix: String::new(), hot };
     }
     let mut variants = Vec::new();
     if let Some(TokenTree::Group(group)) = tokens.0.next() {
@@ -175,8 +175,7 @@ fn parse(input: TokenStream) -> Type {
             variants.push(Variant { name, fields, is_tuple, attributes });
         }
     }
-    let (prefix, hot) = (attributes.name.unwrap_or_default(), attributes.hot);
-    Type { name, variants, is_enum, prefix, hot }
+    Type { name, variants, is_enum, prefix: attributes.name.unwrap_or_default(), hot }
 }
 
 impl Type {

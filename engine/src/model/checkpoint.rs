@@ -75,6 +75,7 @@ impl Pace {
 
 /// What sources insert for a checkpoint, and bolts pass on.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[hot]
 pub struct Barrier {
     /// The checkpoint.
     pub checkpoint: CheckpointId,

@@ -15,6 +15,7 @@ use crate::model::ids::{Attempt, CheckpointId, Generation, TaskId};
 
 /// The name of a file in the durable store: unique over all attempts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
+#[hot]
 pub struct FileId {
     /// The checkpoint that it was written for.
     pub checkpoint: CheckpointId,
