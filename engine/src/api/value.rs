@@ -401,6 +401,18 @@ impl From<&str> for Value {
         Value::Str(SmolStr::new(s))
     }
 }
+/// For the text of a record.
+impl From<&SmolStr> for Value {
+    /// Written out like [`Value::clone`], for the same reason.
+    #[inline(always)]
+    fn from(s: &SmolStr) -> Self {
+        #[inline(never)]
+        fn long(s: &SmolStr) -> Value {
+            Value::Str(s.clone())
+        }
+        if s.is_heap_allocated() { long(s) } else { Value::Str(s.clone()) }
+    }
+}
 /// With it, the compiler suggests `.into()` where a `String` stands in place of a value.
 impl From<String> for Value {
     fn from(s: String) -> Self {

@@ -142,8 +142,10 @@ impl PartitionLog {
     /// there on, which are read next, and not at the whole log.
     pub fn end_within(&self, from: u64, limit: u64, at: Instant) -> u64 {
         let next = self.records.get(from as usize..).unwrap_or_default().iter();
-        match next.take(limit as usize).take_while(|record| record.arrival <= at).count() {
-            0 => self.end_at(at).min(from),
+        let has_arrived = |record: &Record| record.arrival <= at;
+        let before = self.records.get((from as usize).wrapping_sub(1));
+        match next.take(limit as usize).take_while(|record| has_arrived(record)).count() {
+            0 if !before.is_some_and(has_arrived) => self.end_at(at).min(from),
             arrived => from + arrived as u64,
         }
     }
@@ -161,5 +163,22 @@ impl PartitionLog {
     /// Size on the wire of the records `from..to` in bytes.
     pub fn size(&self, from: u64, to: u64) -> u64 {
         self.sizes[to as usize] - self.sizes[from as usize]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_read_ends_at_its_limit_or_at_the_last_record_that_has_arrived() {
+        let record = |at| Record { arrival: Instant(at), text: "a".into() };
+        let log = PartitionLog::new([1, 3, 3, 6].map(record).into());
+        for at in (0..8).map(Instant) {
+            for (from, limit) in (0..7).flat_map(|from| [(from, 1), (from, 2), (from, 9)]) {
+                let expected = log.end_at(at).min(from + limit);
+                assert_eq!(log.end_within(from, limit, at), expected, "{from} + {limit} at {at}");
+            }
+        }
     }
 }

@@ -32,7 +32,7 @@ impl Spout for Payments {
         let drawn = fingerprint(record.text.as_bytes()) ^ record.arrival.nanos();
         let drawn = fingerprint(&drawn.to_le_bytes());
         let amount = if drawn.is_multiple_of(20) { 0 } else { (drawn >> 8) as i64 % 200 - 100 };
-        out.emit(&[Value::Str(record.text.clone()), amount.into()]);
+        out.emit(&[Value::from(&record.text), amount.into()]);
         Ok(())
     }
 }

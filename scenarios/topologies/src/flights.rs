@@ -29,7 +29,7 @@ impl Spout for LineSpout {
         declarer.stream(&["line"]);
     }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
-        out.emit(&[Value::Str(record.text.clone())]);
+        out.emit(&[Value::from(&record.text)]);
         Ok(())
     }
 }

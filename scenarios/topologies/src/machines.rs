@@ -54,7 +54,7 @@ impl Spout for Reports {
         // Most of the time a machine is as busy as ever, and now and then something runs away.
         let work = if shift.is_multiple_of(10) { 50 } else { shift % 5 };
         let load = 5 + machine % 35 + work + (draw >> 40) % 10;
-        out.emit(&[Value::Str(record.text.clone()), Value::Int(load as i64), time.into()]);
+        out.emit(&[Value::from(&record.text), Value::Int(load as i64), time.into()]);
         Ok(())
     }
 }

@@ -58,7 +58,7 @@ impl Spout for Shop {
         let amount = if number % 100 < 10 { 500 + number % 97 } else { number % 23 };
         let numbers = [customer, number, amount].map(|number| Value::Int(number as i64));
         let [customer, number, amount] = numbers;
-        out.emit(&[Value::Str(record.text.clone()), customer, number, amount, time.into()]);
+        out.emit(&[Value::from(&record.text), customer, number, amount, time.into()]);
         Ok(())
     }
 }

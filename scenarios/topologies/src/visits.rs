@@ -84,7 +84,7 @@ impl Spout for Visits {
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
         let (draw, time) = self.delays.event(record);
         let visitor = (draw >> 16) % self.visitors.max(1);
-        let page = Value::Str(record.text.clone());
+        let page = Value::from(&record.text);
         out.emit(&[page, Value::Int(visitor as i64), Value::Int(time)]);
         Ok(())
     }

@@ -25,7 +25,7 @@ impl Spout for Words {
         declarer.stream(&["word"]);
     }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
-        out.emit(&[Value::Str(record.text.clone())]);
+        out.emit(&[Value::from(&record.text)]);
         Ok(())
     }
 }

@@ -37,7 +37,7 @@ impl Counter {
     /// The bucket of this moment.
     #[inline]
     pub(crate) fn now(&mut self, now: Instant) -> &mut Bucket {
-        while now.nanos() / self.width.as_nanos() > self.full.len() as u64 {
+        while now.since(Instant::ZERO) >= self.width * (self.full.len() as u64 + 1) {
             self.close();
         }
         &mut self.current.0
