@@ -52,7 +52,7 @@ pub type Key = Vec<Value>;
 /// What snapshots have of a key group.
 #[derive(Clone, Debug, Default)]
 struct Group {
-    /// The last encoding of its rows; none if they were always empty.
+    /// The last encoding of its rows; none if there were none.
     encoded: Option<Payload>,
     /// They changed since it was made.
     changed: bool,
@@ -63,6 +63,8 @@ struct Group {
 pub struct KeyedState {
     first: u16,
     groups: Vec<Group>,
+    /// The last snapshot, unless a group was restored since.
+    last: Option<Arc<[GroupSnapshot]>>,
     rows: Table,
     all: KeyGroups,
     cells: u16,
@@ -84,6 +86,7 @@ pub struct KeyedState {
 
 /// The encoded part of one key group in a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[hot]
 pub struct GroupSnapshot {
     /// Which group.
     pub group: KeyGroup,
@@ -109,6 +112,7 @@ impl KeyedState {
         KeyedState {
             first,
             groups,
+            last: None,
             rows,
             all,
             cells,
@@ -290,18 +294,25 @@ impl KeyedState {
     }
 
     /// Encodes the groups that are not empty, in order. Groups unchanged since the last call share
-    /// their encoding with it.
-    pub fn snapshot(&mut self) -> Vec<GroupSnapshot> {
+    /// their encoding with it, and so does the list if none has changed.
+    pub fn snapshot(&mut self) -> Arc<[GroupSnapshot]> {
+        if let Some(last) = &self.last
+            && !self.groups.iter().any(|group| group.changed)
+        {
+            return Arc::clone(last);
+        }
         let (mut all, mut scratch) =
             (Vec::with_capacity(self.groups.len().min(self.rows.len())), Vec::new());
         for at in 0..self.groups.len() as u16 {
-            let keys = self.rows.keys(at);
-            if keys > 0 {
-                let (group, data) = (KeyGroup(self.first + at), self.encode(at, &mut scratch));
-                all.push(GroupSnapshot { group, keys, data });
+            match self.rows.keys(at) {
+                0 => self.groups[usize::from(at)] = Group::default(),
+                keys => {
+                    let (group, data) = (KeyGroup(self.first + at), self.encode(at, &mut scratch));
+                    all.push(GroupSnapshot { group, keys, data });
+                }
             }
         }
-        all
+        Arc::clone(self.last.insert(all.into()))
     }
 
     fn encode(&mut self, at: u16, scratch: &mut Vec<u8>) -> Payload {
@@ -352,7 +363,7 @@ impl KeyedState {
         }
         let encoded = mapping.is_none().then(|| self.weigh(at, snapshot.data.clone()));
         self.groups[usize::from(at)] = Group { changed: encoded.is_none(), encoded };
-        self.position = None;
+        (self.position, self.last) = (None, None);
         self.forget_timers();
         true
     }

@@ -187,7 +187,7 @@ fn restores(base: &Snapshot, increment: &Snapshot) {
 fn from_entries(entries: &[StoredEntry]) {
     let mut layers = Layers::default();
     layers.lay_entries(entries).expect("they are rows");
-    restore(&Snapshot { groups: layers.finish(), ..Snapshot::default() });
+    restore(&Snapshot { groups: layers.finish().into(), ..Snapshot::default() });
 }
 
 fn log(state: &KeyedState) {

@@ -254,8 +254,8 @@ impl BoltHarness {
     }
 
     /// Number of keys with state.
-    pub fn keys(&mut self) -> u32 {
-        self.keyed.iter_mut().flat_map(KeyedState::snapshot).map(|group| group.keys).sum()
+    pub fn keys(&self) -> u32 {
+        self.keyed.as_ref().map_or(0, |state| state.keys() as u32)
     }
 
     /// Executes a tuple of an input.

@@ -280,6 +280,7 @@ impl Decode for Arc<[u8]> {
 
 /// Its logical size, then its bytes.
 impl Encode for Payload {
+    #[inline]
     fn put(&self, to: &mut impl Sink) {
         to.number(self.size(), 8);
         to.bulk(|| self.fingerprint(), |out| out.bytes(self.bytes()));
@@ -302,6 +303,7 @@ impl<T: Encode, E: Encode> Encode for Result<T, E> {
     }
 }
 impl<T: Encode> Encode for [T] {
+    #[inline]
     fn put(&self, to: &mut impl Sink) {
         to.expect(size_of_val(self));
         to.number(self.len() as u64, 4);
@@ -316,6 +318,11 @@ impl<T: Encode> Encode for Vec<T> {
 impl<T: Decode> Decode for Vec<T> {
     fn take(reader: &mut Reader<'_>) -> Option<Self> {
         reader.many(T::take)
+    }
+}
+impl<T: Decode> Decode for Arc<[T]> {
+    fn take(reader: &mut Reader<'_>) -> Option<Self> {
+        Vec::take(reader).map(Arc::from)
     }
 }
 

@@ -273,8 +273,10 @@ fn begin(durable: u64, state: &TopicState, body: &mut Body, env: &mut Env) {
         }
         Role::Bolt(bolt) => {
             let mut snapshot = state.snapshot.clone();
-            if !snapshot.groups.is_empty() && env.cx.bug(PlantedBug::RestoreCutShort) {
-                snapshot.groups.pop();
+            if let [all_but_last @ .., _] = &state.snapshot.groups[..]
+                && env.cx.bug(PlantedBug::RestoreCutShort)
+            {
+                snapshot.groups = all_but_last.into();
             }
             bolt.states.begin_changelog(&snapshot, component, env)
         }

@@ -1,5 +1,6 @@
 //! The changelog of a task's state: what changed with each of its transactions, compacted.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::snapshot::Snapshot;
@@ -54,7 +55,7 @@ impl Changelog {
         let parts = core::mem::take(&mut self.parts);
         let mut state = Snapshot::over(parts).expect("the increments of one task fit");
         if let Some(weight) = self.key_weight {
-            for group in &mut state.groups {
+            for group in Arc::make_mut(&mut state.groups) {
                 group.data = group.data.clone().weighed(weight * u64::from(group.keys));
             }
         }

@@ -5,6 +5,7 @@
 //! whose checksum or shape is wrong is no snapshot. A file weighs its bytes, but state weighs its
 //! logical size.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_sim::hash::Mixer;
@@ -27,7 +28,7 @@ pub struct Snapshot {
     /// For a source: the record to read next, for each of its partitions.
     pub positions: Vec<Root>,
     /// For a keyed bolt: its key groups that are not empty.
-    pub groups: Vec<GroupSnapshot>,
+    pub groups: Arc<[GroupSnapshot]>,
     /// For a sink: its pre-committed transactions, with the checkpoint that ends each.
     pub transactions: Vec<(TransactionId, CheckpointId)>,
     /// For a bolt: the states that it declares, keyed ones first.
@@ -97,7 +98,7 @@ impl Snapshot {
             layers.lay_changes(file.increment.as_ref().map_or(&[], |of| &of.changed))?;
         }
         let last = files.into_iter().next_back()?;
-        Some(Snapshot { groups: layers.finish(), increment: None, ..last })
+        Some(Snapshot { groups: layers.finish().into(), increment: None, ..last })
     }
 
     /// The file's contents.

@@ -1,4 +1,5 @@
 use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
@@ -39,6 +40,23 @@ fn a_cell_never_set_is_none_and_a_cleared_key_is_gone() {
     state.clear();
     assert_eq!(state.get(1), None);
     assert!(state.snapshot().is_empty());
+}
+
+#[test]
+fn snapshots_are_shared_until_a_row_changes_or_a_group_is_restored() {
+    let mut state = state();
+    for key in ["a", "b"] {
+        select(&mut state, key);
+        state.put(0, 1.into());
+    }
+    let both = state.snapshot();
+    assert!(Arc::ptr_eq(&both, &state.snapshot()));
+    state.clear();
+    let one = state.snapshot();
+    assert_ne!(one, both);
+    assert!(Arc::ptr_eq(&one, &state.snapshot()));
+    assert!(both.iter().all(|group| state.restore(group)));
+    assert_eq!(state.snapshot(), both);
 }
 
 #[test]
@@ -86,7 +104,7 @@ fn a_group_of_another_task_or_torn_data_is_refused() {
     let mut from = KeyedState::new(0..1, KeyGroups::plain(1), 2);
     select(&mut from, "a");
     from.put(0, 1.into());
-    let good = from.snapshot().remove(0);
+    let good = from.snapshot()[0].clone();
     let mut to = KeyedState::new(2..4, KeyGroups::plain(4), 2);
     assert!(!to.restore(&good));
     let mut to = KeyedState::new(0..1, KeyGroups::plain(1), 2);
@@ -128,7 +146,7 @@ fn a_million_users_at_4_bytes_are_4_megabytes() {
     let plain = Payload::new(snapshot[0].data.bytes());
     assert_ne!(plain, snapshot[0].data);
     assert!(other.restore(&GroupSnapshot { data: plain, ..snapshot[0].clone() }));
-    assert_eq!(other.snapshot(), snapshot[..1]);
+    assert_eq!(*other.snapshot(), snapshot[..1]);
 }
 
 #[test]
@@ -259,7 +277,7 @@ proptest! {
             state
         };
         let (mut state, restored) = (filled(&old, 1), filled(&new, 2).snapshot());
-        let mut expected = state.snapshot();
+        let mut expected = state.snapshot().to_vec();
         for group in restored.iter().step_by(2) {
             prop_assert!(state.restore(group));
             expected.retain(|other| other.group != group.group);
@@ -270,7 +288,7 @@ proptest! {
             let row = state.row(&key).unwrap().to_vec();
             state.load(&key, row);
         }
-        prop_assert_eq!(state.snapshot(), expected);
+        prop_assert_eq!(state.snapshot().to_vec(), expected);
     }
 
     /// Whatever happens, state is what an ordered map of the same steps says, through snapshots,
@@ -385,8 +403,7 @@ proptest! {
         select(&mut backward, "gone");
         backward.clear();
         prop_assert_eq!(forward.snapshot(), backward.snapshot());
-        let none: Vec<GroupSnapshot> = vec![];
-        prop_assert_ne!(forward.snapshot(), none);
+        prop_assert!(!forward.snapshot().is_empty());
     }
 }
 

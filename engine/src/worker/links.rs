@@ -179,6 +179,13 @@ impl Env<'_, '_> {
         }
     }
 
+    /// Reports observations of one kind together.
+    pub(crate) fn tell_all(&mut self, observations: impl Iterator<Item = Observation>) {
+        self.tell();
+        self.notes.extend(observations);
+        self.tell();
+    }
+
     fn report_notes(&mut self) {
         if core::mem::take(&mut self.mixed) {
             let alike = |a: &Observation, b: &Observation| discriminant(a) == discriminant(b);

@@ -204,7 +204,7 @@ pub(crate) fn share(task: TaskId, of: &Completed, env: &mut Env) -> Option<Snaps
     let (index, tasks) = (task.0 - component.first_task.0, component.parallelism);
     let groups = cluster.topology.key_groups(index, tasks);
     let (mut mine, mut operators) = (Snapshot::default(), Vec::new());
-    let mut of_source = SourceState::default();
+    let (mut of_source, mut kept) = (SourceState::default(), Vec::new());
     for (of, part) in (0..).zip(origin.parts_of(component.id)) {
         let part = part.inline.as_ref().and_then(Snapshot::decode);
         let part = part.expect("what a job starts from was checked when it was gathered");
@@ -219,8 +219,8 @@ pub(crate) fn share(task: TaskId, of: &Completed, env: &mut Env) -> Option<Snaps
             let state = SourceState::decode(component, &cluster.recovery, part.operator.as_ref());
             state.share(&mut of_source, reads);
         }
-        let kept_here = part.groups.into_iter().filter(|g| groups.contains(&g.group.0));
-        kept_here.for_each(|group| insert_group(&mut mine.groups, group));
+        let kept_here = part.groups.iter().filter(|g| groups.contains(&g.group.0));
+        kept_here.for_each(|group| insert_group(&mut kept, group.clone()));
         if mine.states.is_empty() {
             mine.states = part.states;
         }
@@ -236,6 +236,6 @@ pub(crate) fn share(task: TaskId, of: &Completed, env: &mut Env) -> Option<Snaps
     if component.inputs.is_empty() {
         mine.operator = of_source.encode(component, &cluster.recovery);
     }
-    mine.positions = ascending(mine.positions);
+    (mine.positions, mine.groups) = (ascending(mine.positions), kept.into());
     Some(mine)
 }

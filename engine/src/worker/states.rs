@@ -76,7 +76,7 @@ impl States {
     /// A fingerprint of all of them.
     pub(crate) fn print(&mut self) -> u64 {
         let mut mixer = Mixer::new();
-        for part in self.keyed().into_iter().flat_map(KeyedState::snapshot) {
+        for part in self.keyed().map(KeyedState::snapshot).unwrap_or_default().iter() {
             let name = u64::from(part.group.0) << 32 | u64::from(part.keys);
             mixer.pair(name, part.data.fingerprint());
         }
@@ -287,10 +287,10 @@ impl States {
 /// Tells of the groups in a task's part of a checkpoint.
 fn tell_groups(task: TaskId, checkpoint: CheckpointId, snapshot: &Snapshot, env: &mut Env) {
     let generation = env.generation;
-    for part in &snapshot.groups {
+    env.tell_all(snapshot.groups.iter().map(|part| {
         let (group, keys, print) = (part.group, part.keys, part.data.fingerprint());
-        env.cx.observe(Observation::GroupCut { task, generation, checkpoint, group, keys, print });
-    }
+        Observation::GroupCut { task, generation, checkpoint, group, keys, print }
+    }));
 }
 
 /// The states that a component declares, keyed ones first.

@@ -163,6 +163,7 @@ impl Checkers {
     }
 
     /// Takes note of an observation, which `node` made at the true time `at`.
+    #[inline]
     pub(crate) fn observed(&mut self, at: Instant, node: NodeId, what: &Observation) {
         let one = std::slice::from_ref(what);
         match what {
@@ -170,9 +171,10 @@ impl Checkers {
             Observation::Staged { .. } => self.staged(at, one),
             Observation::Heard { .. } => self.heard(Witness { at, node, what: *what }),
             Observation::GroupCut { .. } | Observation::OperatorCut { .. } => {
-                self.cut(Witness { at, node, what: *what });
+                self.cut(at, node, one);
             }
-            _ => self.seldom(Witness { at, node, what: *what }),
+            Observation::Stepped { .. } => self.stepped(Witness { at, node, what: *what }),
+            _ => self.seldom(at, node, what),
         }
     }
 
@@ -185,8 +187,15 @@ impl Checkers {
     /// Takes note of [`Observation::GroupCut`] and [`Observation::OperatorCut`]: each checkpoint
     /// makes many of them, and they concern nobody but who follows the records.
     #[inline]
-    pub(crate) fn cut(&mut self, seen: Witness) {
-        self.recovery.observed(&mut self.findings.at(seen));
+    pub(crate) fn cut(&mut self, at: Instant, node: NodeId, all: &[Observation]) {
+        self.findings.now = at;
+        self.recovery.cut((at, node), all);
+    }
+
+    /// Takes note of [`Observation::Stepped`]: each task makes several for each checkpoint.
+    #[inline]
+    pub(crate) fn stepped(&mut self, seen: Witness) {
+        self.common.stall.observed(&mut self.findings.at(seen));
     }
 
     /// Takes note of [`Observation::Executed`], which is most of what is observed: all inputs of
@@ -205,14 +214,13 @@ impl Checkers {
         self.recovery.staged(all);
     }
 
-    fn seldom(&mut self, seen: Witness) {
-        let mut seen = self.findings.at(seen);
+    #[inline(never)]
+    fn seldom(&mut self, at: Instant, node: NodeId, what: &Observation) {
+        let mut seen = self.findings.at(Witness { at, node, what: *what });
         // Each checkpoint makes many of these, and they concern few.
         match seen.what {
             Observation::Position { .. } | Observation::CheckpointAcked { .. } => {}
-            Observation::Cut { .. } | Observation::Stepped { .. } => {
-                self.common.stall.observed(&mut seen);
-            }
+            Observation::Cut { .. } => self.common.stall.observed(&mut seen),
             Observation::Accepted { .. } => self.common.fencing.observed(&mut seen),
             _ => self.common.observed(&mut seen),
         }

@@ -279,14 +279,28 @@ impl Metrics {
     }
 
     /// Takes note of any other observation, after `protocols` did.
+    #[inline(always)]
     pub(crate) fn observed(&mut self, at: Stamp, what: &Observation, protocols: &Protocols) {
-        let now = at.time;
         match *what {
             // Most of what is observed of checkpoints.
             Observation::RowSaved { .. }
             | Observation::Stepped { .. }
             | Observation::CheckpointAcked { .. }
-            | Observation::Accepted { .. } => return,
+            | Observation::Accepted { .. } => {}
+            Observation::Cut { .. } => self.useful.observed(what, protocols.generations.generation),
+            Observation::Position { task, checkpoint, next, .. } => {
+                let place = self.place(task, next);
+                let positions = self.cuts.entry(checkpoint).or_insert_with(|| self.begin.clone());
+                positions[place] = next.offset();
+            }
+            _ => self.seldom(at, what, protocols),
+        }
+    }
+
+    #[inline(never)]
+    fn seldom(&mut self, at: Stamp, what: &Observation, protocols: &Protocols) {
+        let now = at.time;
+        match *what {
             Observation::Appended { task, root, .. } | Observation::Upserted { task, root, .. } => {
                 return self.became_visible(now, task, &[root]);
             }
@@ -311,11 +325,6 @@ impl Metrics {
                     Some(positions) => self.position.clone_from(positions),
                     None => self.position.clone_from(&self.kept),
                 }
-            }
-            Observation::Position { task, checkpoint, next, .. } => {
-                let place = self.place(task, next);
-                let positions = self.cuts.entry(checkpoint).or_insert_with(|| self.begin.clone());
-                positions[place] = next.offset();
             }
             Observation::CheckpointTriggered { .. } => {
                 self.checkpoints.triggered += 1;

@@ -386,11 +386,14 @@ impl Watcher<Node> for RunObserver {
                 self.counts[heard] == self.next[heard] || self.awaits_phase
             }
             Observation::GroupCut { .. } | Observation::OperatorCut { .. } => {
-                self.checkers.cut(Witness { at: at.time, node: at.node, what: *observation });
+                self.checkers.cut(at.time, at.node, one);
                 self.awaits_phase
             }
+            Observation::Stepped { .. } => {
+                self.checkers.stepped(Witness { at: at.time, node: at.node, what: *observation });
+                return self.follow(at, observation);
+            }
             Observation::Cut { .. }
-            | Observation::Stepped { .. }
             | Observation::Position { .. }
             | Observation::CheckpointAcked { .. } => return self.part(at, observation),
             _ => return self.seldom(at, observation),
@@ -414,6 +417,9 @@ impl Watcher<Node> for RunObserver {
         match observations.first() {
             Some(Observation::Executed { .. }) if together => self.executed(at, observations),
             Some(Observation::Staged { .. }) if together => self.staged(at, observations),
+            Some(Observation::GroupCut { .. }) if together => {
+                self.checkers.cut(at.time, at.node, observations);
+            }
             _ => return one_by_one(observations, |one| self.observed(at, one)),
         }
         self.count += all;
@@ -447,15 +453,23 @@ impl RunObserver {
     }
 
     /// A task does its part for a checkpoint.
+    #[inline(never)]
     fn part(&mut self, at: Stamp, observation: &Observation) -> Watch {
         self.checkers.observed(at.time, at.node, observation);
-        self.protocols.checkpoints.observed(at.time, observation);
         self.metrics.observed(at, observation, &self.protocols);
+        self.follow(at, observation)
+    }
+
+    /// Follows how far a checkpoint has come.
+    #[inline(never)]
+    fn follow(&mut self, at: Stamp, observation: &Observation) -> Watch {
+        self.protocols.checkpoints.observed(at.time, observation);
         self.look(observation);
         self.answer(at, observation, self.awaits_phase)
     }
 
     /// What is observed of anything but the flow of tuples and checkpoints.
+    #[inline(never)]
     fn seldom(&mut self, at: Stamp, observation: &Observation) -> Watch {
         if self.echoes.is_echo(at.node, observation) {
             let due = self.count == self.next_any;

@@ -53,14 +53,14 @@ proptest! {
             } else {
                 layers.lay_changes(&state.delta(&keys)).expect("it is an encoding");
             }
-            prop_assert_eq!(layers.clone().finish(), state.snapshot());
+            prop_assert_eq!(layers.clone().finish(), state.snapshot().to_vec());
             prop_assert!(replica.take_delta(&state.delta(&keys)));
             prop_assert_eq!(replica.snapshot(), state.snapshot());
             let entries: Vec<StoredEntry> = store.clone().into_iter().collect();
             prop_assert_eq!(&entries, &state.entries().0);
             let mut stored = Layers::default();
             stored.lay_entries(&entries).expect("they are rows");
-            prop_assert_eq!(stored.finish(), state.snapshot());
+            prop_assert_eq!(stored.finish(), state.snapshot().to_vec());
         }
     }
 

@@ -1,6 +1,7 @@
 //! What a task keeps of its state on its machine's disk.
 
 use alloc::format;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_sim::hash::fingerprint;
@@ -60,7 +61,7 @@ fn content(group: &GroupSnapshot) -> (KeyGroup, &[u8]) {
 
 /// What belongs to a cut besides its groups.
 fn head(snapshot: &Snapshot) -> Snapshot {
-    Snapshot { groups: Vec::new(), ..snapshot.clone() }
+    Snapshot { groups: Arc::default(), ..snapshot.clone() }
 }
 
 /// Which file's and which cut it is, and what belongs to it besides its groups.
@@ -133,7 +134,7 @@ fn take_from(
     Ok(found.and_then(|(entries, head)| {
         let mut layers = Layers::default();
         layers.lay_entries(&entries)?;
-        Some(Snapshot { groups: layers.finish(), ..head })
+        Some(Snapshot { groups: layers.finish().into(), ..head })
     }))
 }
 
@@ -283,8 +284,10 @@ impl Local {
         if cut.map(content).eq(stored.iter().map(content)) {
             return Ok(false);
         }
-        snapshot.groups.retain(|of| !groups.contains(&of.group));
-        stored.into_iter().for_each(|group| insert_group(&mut snapshot.groups, group));
+        let mut all = snapshot.groups.to_vec();
+        all.retain(|of| !groups.contains(&of.group));
+        stored.into_iter().for_each(|group| insert_group(&mut all, group));
+        snapshot.groups = all.into();
         Ok(true)
     }
 

@@ -14,6 +14,7 @@
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::api::java;
@@ -343,7 +344,7 @@ impl Remote {
         let size = new + files.iter().map(|file| file.bytes).sum::<u64>();
         let merges = !shares || is_long && self.merges.is_empty();
         env.cx.probe(Probe::IncrementTaken);
-        snapshot.groups.clear();
+        snapshot.groups = Arc::default();
         snapshot.increment = Some(Increment { base: files, size, changed, merges });
     }
 

@@ -10,6 +10,7 @@
 //! each attempt begins one of its own.
 
 use alloc::boxed::Box;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::local::Local;
@@ -165,7 +166,7 @@ impl Backing {
             return; // A whole one is as good, and shorter to read.
         }
         env.cx.probe(Probe::IncrementTaken);
-        snapshot.groups.clear();
+        snapshot.groups = Arc::default();
         snapshot.increment = Some(Increment { base: files.to_vec(), size, changed, merges: false });
     }
 }

@@ -60,6 +60,12 @@ macro_rules! mechanisms {
                 }
             }
             #[inline]
+            pub(crate) fn cut(&mut self, at: (Instant, NodeId), all: &[Observation]) {
+                match self {
+                    $(Recovery::$setting(half) => half.cut(at, all),)+
+                }
+            }
+            #[inline]
             pub(crate) fn observed(&mut self, seen: &mut Seen<'_>) {
                 match self {
                     $(Recovery::$setting(half) => half.observed(seen),)+

@@ -359,6 +359,11 @@ impl Mechanism for Barriers {
         self.staging.stage((task, generation, checkpoint), outputs);
     }
 
+    #[inline]
+    fn cut(&mut self, at: (Instant, NodeId), all: &[Observation]) {
+        self.history.cut(at, all);
+    }
+
     fn observed(&mut self, seen: &mut Seen<'_>) {
         match seen.what {
             Observation::Granted { .. } => self.granted(seen),

@@ -28,7 +28,15 @@ pub(crate) trait Mechanism {
         Self: Sized,
     {
     }
-    /// Takes note of any other observation.
+    /// Takes note of [`Observation::GroupCut`] or [`Observation::OperatorCut`], likewise: state in
+    /// one task's part of a checkpoint.
+    #[inline]
+    fn cut(&mut self, _at: (Instant, NodeId), _all: &[Observation])
+    where
+        Self: Sized,
+    {
+    }
+    /// Takes note of any other observation, except [`Observation::Stepped`].
     fn observed(&mut self, seen: &mut Seen<'_>)
     where
         Self: Sized;

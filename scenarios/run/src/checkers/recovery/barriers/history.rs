@@ -228,6 +228,18 @@ impl History {
         history.attempt.is_some()
     }
 
+    /// Records the state in one task's part of a checkpoint.
+    pub(crate) fn cut(&mut self, (at, node): (Instant, NodeId), all: &[Observation]) {
+        if let Some(
+            &Observation::GroupCut { task, generation, checkpoint, .. }
+            | &Observation::OperatorCut { task, generation, checkpoint, .. },
+        ) = all.first()
+            && let Some(history) = self.live(task, generation)
+        {
+            history.parts.extend(all.iter().map(|&what| (Witness { at, node, what }, checkpoint)));
+        }
+    }
+
     /// Records everything else that a task does.
     pub(crate) fn observed(&mut self, seen: &Witness) {
         match seen.what {
@@ -251,8 +263,6 @@ impl History {
                 history.marks.push(Mark { checkpoint, entries, answers, seen: *seen });
             }
             Observation::Position { task, generation, checkpoint, .. }
-            | Observation::GroupCut { task, generation, checkpoint, .. }
-            | Observation::OperatorCut { task, generation, checkpoint, .. }
             | Observation::InFlight { task, generation, checkpoint, .. } => {
                 let Some(history) = self.live(task, generation) else { return };
                 history.parts.push((*seen, checkpoint));
