@@ -103,7 +103,8 @@ impl Default for Batch {
 impl Drop for Batch {
     fn drop(&mut self) {
         if self.plain {
-            self.tuples.values.drain(..).for_each(core::mem::forget);
+            // Not `drain`, which reads each value to tell it from the end.
+            core::mem::take(&mut self.tuples.values).into_iter().for_each(core::mem::forget);
         }
     }
 }
