@@ -238,6 +238,10 @@ impl Replicas {
 
     /// Another broker says what it leads, or what it keeps.
     pub(super) fn heard(&mut self, replicated: &Replicated, log: &InputLog, cx: &mut Cx) {
+        // Until its file is read, it does not know what it keeps. The others repeat what they say.
+        if self.reading.is_some() {
+            return;
+        }
         let (from, now, mut follows) = (usize::from(replicated.from), cx.now(), false);
         for part in &replicated.parts {
             let at = usize::from(part.partition.0);
