@@ -119,6 +119,11 @@ impl Worker {
         self.job.as_ref().map_or(Generation(0), |job| job.generation)
     }
 
+    /// Whether the coordinator has started its tasks, and no service has refused them since.
+    pub fn is_running(&self) -> bool {
+        self.job.as_ref().is_some_and(|job| job.running)
+    }
+
     /// Calls `held_up` for each task under back-pressure, and `waiting` with the number of tuples
     /// that wait for a task.
     pub fn pressure(&self, mut held_up: impl FnMut(TaskId), mut waiting: impl FnMut(TaskId, u64)) {

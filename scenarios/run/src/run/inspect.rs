@@ -158,7 +158,9 @@ impl Run {
         let NetworkSettings { patience, keepalive, .. } = self.setup.scenario.network;
         let RunObserver { metrics, protocols, .. } = world.watcher();
         let brokers = self.places.all(Role::Broker);
-        let brokers_calm_since = brokers.iter().map(calm).max().unwrap_or(Instant::ZERO);
+        let calm_of =
+            |role| self.places.each(role).map(|node| calm(&node)).fold(Instant::ZERO, Ord::max);
+        let (of_brokers, of_coordinators) = (calm_of(Role::Broker), calm_of(Role::Coordinator));
         // Which source gets the next record only the queue knows, and what was appended to files
         // only their name node.
         let medium = self.setup.scenario.input.medium;
@@ -179,10 +181,12 @@ impl Run {
                 if reads && (is_hidden || metrics.lag_of(task, now) == 0 || ends.any(is_far)) {
                     continue;
                 }
-                // A source may wait for the answer of a broker that died silently.
-                let calm_since = match reads {
-                    true => calm(&node).max(brokers_calm_since) + patience.max(keepalive),
-                    false => calm(&node),
+                // A source may wait for the answer of a broker that died silently, and any task for
+                // its start by a coordinator that is cut off.
+                let start = (!worker.is_running()).then_some(of_coordinators);
+                let calm_since = match reads.then_some(of_brokers).max(start) {
+                    Some(awaited) => calm(&node).max(awaited) + patience.max(keepalive),
+                    None => calm(&node),
                 };
                 all.push(FreeTask { task, node, executed: metrics.executions(task), calm_since });
             }
