@@ -75,6 +75,9 @@ pub struct Worker {
     loaded: bool,
     /// Number of frames that it has sent in this life.
     frames: u64,
+    /// Number of tasks whose files are being taken into their state. Those of an older generation
+    /// count, too: their work is not interrupted, and newer tasks wait for it.
+    restoring: u32,
     job: Option<Job>,
 }
 
@@ -110,6 +113,7 @@ impl Worker {
             seeking: false,
             loaded: false,
             frames: 0,
+            restoring: 0,
             job: None,
         }
     }
@@ -281,6 +285,10 @@ impl Worker {
                 self.report_load(cx);
                 self.report_restore(cx);
                 cx.set_timer(MAIN, self.cluster.control.heartbeat_interval, timers::HEARTBEAT);
+            }
+            Token::Restored => {
+                self.restoring -= 1;
+                self.report_if_deployed(cx);
             }
             Token::Seek => {
                 self.seeking = false;
@@ -489,6 +497,7 @@ impl Worker {
             peer.map_or(Place::Here, |at| Place::Peer(at as u16))
         };
         let places = assignment.tasks.iter().map(place).collect();
+        let mine = assignment.copies_at(me, self.cluster.recovery.copies());
         let links = Links {
             peers,
             broker: Link::connect(self.cluster.broker_of(me), cx),
@@ -508,11 +517,11 @@ impl Worker {
             running: false,
             heard: SortedMap::new(),
             tally: (self.cluster.control.scheduler == Scheduler::Load)
-                .then(|| Tally::new(assignment.generation, assignment.tasks_of(me), cx.now())),
+                .then(|| Tally::new(assignment.generation, mine.iter().copied(), cx.now())),
             notes: Vec::new(),
         });
         self.with_tasks(cx, |tasks, env| {
-            for id in assignment.copies_at(me, env.cluster.recovery.copies()) {
+            for id in mine {
                 let same = before.iter().position(|task| task.body.id == id);
                 let before = same.map(|at| before.swap_remove(at).body);
                 tasks.push(Task::deploy(id, before, &deployment, env));
@@ -528,6 +537,7 @@ impl Worker {
     fn report_if_deployed(&mut self, cx: &mut Cx) {
         let Some(job) = &mut self.job else { return };
         if !job.reported
+            && self.restoring == 0
             && job.links.all_open(&self.cluster)
             && (self.cluster.recovery.commit_interval().is_some()
                 || job.tasks.iter().all(|task| task.body.is_ready()))
@@ -643,6 +653,7 @@ impl Worker {
             places: &job.places,
             assignment: &job.deployment.assignment,
             frames: &mut self.frames,
+            restoring: &mut self.restoring,
         };
         Some((&mut job.tasks, env))
     }

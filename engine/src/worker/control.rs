@@ -31,7 +31,7 @@ impl Worker {
     /// Says that tasks are reading their state: however long that takes, they are getting on.
     pub(crate) fn report_restore(&mut self, cx: &mut Cx) {
         let (Some(job), Some(control)) = (&self.job, &mut self.control) else { return };
-        if job.tasks.iter().any(|task| task.body.is_reading()) {
+        if self.restoring > 0 || job.tasks.iter().any(|task| task.body.is_reading()) {
             control.send(Message::Restoring { generation: job.generation }, cx);
         }
     }

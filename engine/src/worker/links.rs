@@ -145,6 +145,8 @@ pub(crate) struct Env<'a, 'b> {
     pub(crate) places: &'a [Place],
     /// Number of frames that the process has sent in this life.
     pub(crate) frames: &'a mut u64,
+    /// Number of the worker's tasks whose files are being taken into their state.
+    pub(crate) restoring: &'a mut u32,
 }
 
 /// Where a task runs.

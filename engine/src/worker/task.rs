@@ -8,6 +8,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_sim::payload::Payload;
+use stormglass_sim::time::Span;
 
 use super::body::{Body, Role, Stage};
 use super::links::{Env, Failed};
@@ -27,7 +28,7 @@ use crate::recovery::interface::{Participation, Woken};
 use crate::recovery::participation;
 use crate::state::snapshot::Snapshot;
 use crate::worker::ahead::names_of;
-use crate::worker::timers::Token;
+use crate::worker::timers::{self, Token};
 
 /// A task.
 #[derive(Clone, Debug)]
@@ -83,7 +84,10 @@ impl Task {
             Read::Whole(files) => {
                 let rest = reading.rest(&files, env);
                 if !rest.is_zero() {
-                    env.cx.spend(env.lane(self.body.id), rest);
+                    let lane = env.lane(self.body.id);
+                    env.cx.spend(lane, rest);
+                    env.cx.set_timer(lane, Span::ZERO, timers::RESTORED);
+                    *env.restoring += 1;
                 }
                 let files: Option<Vec<_>> = files.iter().map(Snapshot::decode).collect();
                 let snapshot = files.and_then(Snapshot::over);

@@ -33,6 +33,8 @@ pub(crate) enum Token {
     Resend(Generation),
     /// Ask the owners of other components' state again.
     Reads(TaskId, Generation),
+    /// A thread has finished taking files into the state of a task.
+    Restored,
 }
 
 /// A service whose connection is opened again after a loss.
@@ -93,6 +95,8 @@ pub(crate) const fn reads(task: TaskId, generation: Generation) -> u64 {
     pack(14, task.0, generation)
 }
 
+pub(crate) const RESTORED: u64 = pack(15, 0, Generation(0));
+
 const fn pack(kind: u64, number: u16, generation: Generation) -> u64 {
     kind << 56 | (number as u64) << 32 | generation.0 as u64
 }
@@ -116,6 +120,7 @@ pub(crate) fn unpack(token: u64) -> Token {
         12 => Token::Table(generation),
         13 => Token::Resend(generation),
         14 => Token::Reads(TaskId(number), generation),
+        15 => Token::Restored,
         _ => unreachable!("no other token is made"),
     }
 }

@@ -211,3 +211,14 @@ fn what_idle_sources_bring_later_is_no_broken_invariant() {
     let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 149).expect("a run");
     assert_eq!(setup.run().verdict, Verdict::Holds);
 }
+
+/// With `scheduler = "load"`, a worker counted the work of its own tasks only, and panicked when a
+/// copy of another worker's task read a record. It now counts every task that it runs.
+#[test]
+fn copies_of_tasks_count_for_the_load_of_their_worker() {
+    let outcome = run(r#"
+        recovery = "active-replication"
+        cluster.scheduler = "load"
+    "#);
+    assert_eq!(outcome.verdict, Verdict::Holds);
+}
