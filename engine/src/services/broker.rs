@@ -10,7 +10,7 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_sim::node::{ConnId, Event, Lane};
+use stormglass_sim::node::{ConnId, Event, Lane, NodeId};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
@@ -123,6 +123,17 @@ impl Broker {
     pub fn among(self, cluster: &Arc<Cluster>, place: usize) -> Self {
         let replicas = (cluster.brokers.len() > 1).then(|| Replicas::new(cluster, place));
         Broker { replicas: replicas.map(Box::new), ..self }
+    }
+
+    /// Number of records of a partition that one of several brokers has on its disk; none while it
+    /// reads that.
+    pub fn kept(&self, partition: Partition) -> Option<u64> {
+        self.replicas.as_ref()?.kept(partition)
+    }
+
+    /// Each replica that it counts as in sync: a partition that it leads, its epoch, and a broker.
+    pub fn in_sync(&self) -> impl Iterator<Item = (Partition, u32, NodeId)> {
+        self.replicas.iter().flat_map(|replicas| replicas.in_sync())
     }
 
     /// Reacts to one event.

@@ -68,8 +68,19 @@ impl<T: Encode + Decode + Default> KeptValue<T> {
 
     /// Writes another value, one at a time.
     pub(crate) fn write(&mut self, value: T, cx: &mut Cx) {
+        self.replace(encode(&value), value, cx);
+    }
+
+    /// The same for a value that stands for more bytes, which take their time on the disk, too.
+    pub(crate) fn write_with(&mut self, value: T, bytes: u64, cx: &mut Cx) {
+        let data = encode(&value);
+        let size = data.size() + bytes;
+        self.replace(data.weighed(size), value, cx);
+    }
+
+    fn replace(&mut self, data: Payload, value: T, cx: &mut Cx) {
         let disk = |op| cx.disk(MAIN, op);
-        let (new, file, data) = (self.new.clone(), self.file.clone(), encode(&value));
+        let (new, file) = (self.new.clone(), self.file.clone());
         let file = Replacement::begin(new, file, data, ReplacementProof::Synced, disk);
         self.writing = Some((file, value));
     }

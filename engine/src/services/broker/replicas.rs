@@ -15,27 +15,21 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_sim::node::{
-    DiskError, DiskOp, DiskReply, DiskTicket, FileName, Lane, NodeId, TimerId,
-};
-use stormglass_sim::payload::Payload;
+use stormglass_sim::node::{DiskError, DiskReply, DiskTicket, Lane, NodeId, TimerId};
 use stormglass_sim::time::{Instant, Span};
 
 use crate::clients::asking::{Asking, Rang};
 use crate::cluster::Cluster;
 use crate::message::fetch::{Replicated, ReplicatedRange};
 use crate::message::{Ask, Asked, Message};
-use crate::model::codec::{Decode, Encode};
-use crate::model::frame::{Frames, frame};
 use crate::model::ids::Partition;
-use crate::model::log::InputLog;
+use crate::model::log::{InputLog, PartitionLog};
 use crate::names::Probe;
 use crate::observation::input::InputEvent;
 use crate::observation::{Call, Observation};
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
-use crate::services::kept::Unknown;
-use crate::services::replace::{Replacement, ReplacementProgress, ReplacementProof};
+use crate::services::kept::{KeptValue, Unknown};
 
 const MAIN: Lane = Lane(0);
 /// A replica that answers, but has not had the whole log for this time, is not in sync (Kafka's
@@ -92,10 +86,23 @@ struct Replica {
     kept: u64,
     /// Records that all replicas in sync keep, as far as it knows.
     committed: u64,
+    /// Of a leader: what it kept when it began to lead. All that may have been committed without
+    /// its knowledge, so that a replica needs it to be in sync (KAFKA-7128).
+    began: u64,
     /// When a follower heard the leader last.
     heard: Instant,
+    /// Of a leader: the replicas in sync that it has asked the register for, until the answer. They
+    /// may count as in sync at any moment, so it waits for them, too (KIP-497).
+    proposed: u16,
     /// Of a leader: the others, by broker.
     others: Vec<Follower>,
+}
+
+impl Replica {
+    /// A leader takes what producers have published. An earlier one may have had a faster clock.
+    fn receive(&mut self, log: &PartitionLog, cx: &Cx) {
+        self.has = self.has.max(log.end_at(cx.elapsed()));
+    }
 }
 
 /// What a leader knows of another broker.
@@ -120,25 +127,31 @@ pub(super) struct Replicas {
     asking: Asking,
     /// The partition that the question is about.
     asked: usize,
-    /// How many records it keeps of each partition lies in a small file, which is replaced as a
-    /// whole: the read of it at the start, and the next one.
-    reading: Option<DiskTicket>,
-    writing: Option<(Replacement, Vec<u64>)>,
+    /// Number of records that it keeps, by partition.
+    file: KeptValue<Vec<u64>>,
     tick: Option<TimerId>,
 }
 
 impl Replicas {
     pub(super) fn new(cluster: &Arc<Cluster>, me: usize) -> Self {
         let (heard, others) = (Instant::ZERO, Vec::new());
-        let none = Replica { register: None, has: 0, kept: 0, committed: 0, heard, others };
+        let none = Replica {
+            register: None,
+            has: 0,
+            kept: 0,
+            committed: 0,
+            began: 0,
+            heard,
+            proposed: 0,
+            others,
+        };
         Replicas {
             cluster: Arc::clone(cluster),
             me,
             all: alloc::vec![none; usize::from(cluster.partitions)],
             asking: Asking::new(Arc::clone(cluster)),
             asked: 0,
-            reading: None,
-            writing: None,
+            file: KeptValue::new("broker/replicas", "broker/replicas.new"),
             tick: None,
         }
     }
@@ -149,8 +162,23 @@ impl Replicas {
         of.committed.min(of.kept)
     }
 
+    /// See [`Broker::kept`](super::Broker::kept).
+    pub(super) fn kept(&self, partition: Partition) -> Option<u64> {
+        self.file.is_ready().then(|| self.all[usize::from(partition.0)].kept)
+    }
+
+    /// See [`Broker::in_sync`](super::Broker::in_sync).
+    pub(super) fn in_sync(&self) -> impl Iterator<Item = (Partition, u32, NodeId)> {
+        self.led().into_iter().flat_map(|at| {
+            let leadership = self.leadership(at).expect("it leads");
+            let brokers = self.cluster.brokers.iter().enumerate();
+            let in_sync = brokers.filter(move |(n, _)| leadership.has(*n));
+            in_sync.map(move |(_, broker)| (Partition(at as u16), leadership.epoch, *broker))
+        })
+    }
+
     pub(super) fn start(&mut self, cx: &mut Cx) {
-        self.reading = Some(cx.disk(MAIN, DiskOp::Read { file: file() }));
+        self.file.start(cx);
     }
 
     fn leadership(&self, at: usize) -> Option<Leadership> {
@@ -174,7 +202,7 @@ impl Replicas {
         }
         let mut ends = Vec::new();
         for at in self.led() {
-            self.all[at].has = log.partitions[at].end_at(cx.elapsed());
+            self.all[at].receive(&log.partitions[at], cx);
             ends.push((Partition(at as u16), self.all[at].has));
         }
         self.write(log, cx);
@@ -239,18 +267,20 @@ impl Replicas {
     /// Another broker says what it leads, or what it keeps.
     pub(super) fn heard(&mut self, replicated: &Replicated, log: &InputLog, cx: &mut Cx) {
         // Until its file is read, it does not know what it keeps. The others repeat what they say.
-        if self.reading.is_some() {
+        if !self.file.is_ready() {
             return;
         }
         let (from, now, mut follows) = (usize::from(replicated.from), cx.now(), false);
         for part in &replicated.parts {
             let at = usize::from(part.partition.0);
-            let known = self.all[at].register;
+            // An earlier life may have known a later epoch, or other replicas in sync, than the
+            // sender does. Only the register can tell.
+            let Some(known) = self.all[at].register else { continue };
             let epoch = |word: u64| word >> 32;
-            if known.is_some_and(|known| epoch(part.word) < epoch(known)) {
+            if epoch(part.word) < epoch(known) {
                 continue;
             }
-            if !self.leads(at) || known.is_some_and(|known| epoch(part.word) > epoch(known)) {
+            if !self.leads(at) || epoch(part.word) > epoch(known) {
                 self.adopt(at, part.word, log, cx);
             }
             let leads = self.leads(at);
@@ -276,7 +306,7 @@ impl Replicas {
         self.commit(cx);
         if follows {
             self.write(log, cx);
-            if self.writing.is_none() {
+            if !self.file.is_writing() {
                 self.answer(from, log, cx);
             }
         }
@@ -292,9 +322,9 @@ impl Replicas {
         let (leads, now, brokers) = (self.leads(at), cx.now(), self.cluster.brokers.len());
         let of = &mut self.all[at];
         if leads && !led {
-            of.has = log.partitions[at].end_at(cx.elapsed());
+            of.receive(&log.partitions[at], cx);
             let follower = Follower { kept: None, sent: of.has, heard: now, complete: now };
-            of.others = alloc::vec![follower; brokers];
+            (of.others, of.began) = (alloc::vec![follower; brokers], of.kept);
             let (partition, epoch, end) = (Partition(at as u16), (word >> 32) as u32, of.kept);
             if epoch > 0 {
                 cx.probe(Probe::PartitionTakenOver);
@@ -314,7 +344,8 @@ impl Replicas {
             let leadership = self.leadership(at).expect("it leads");
             let of = &self.all[at];
             let others = of.others.iter().enumerate();
-            let waits_for = others.filter(|(n, _)| *n != self.me && leadership.has(*n));
+            let most = Leadership { in_sync: leadership.in_sync | of.proposed, ..leadership };
+            let waits_for = others.filter(|(n, _)| *n != self.me && most.has(*n));
             let all = waits_for.map(|(_, follower)| follower.kept.unwrap_or(0)).min();
             let mut end = of.kept.min(all.unwrap_or(u64::MAX));
             if end < of.kept && cx.bug(PlantedBug::CommittedByLeaderAlone) {
@@ -345,7 +376,8 @@ impl Replicas {
             if usize::from(leadership.leader) == self.me {
                 for (n, follower) in of.others.iter().enumerate().filter(|(n, _)| *n != self.me) {
                     let behind = now.since(follower.complete);
-                    let caught_up = follower.kept.is_some_and(|kept| kept >= of.committed);
+                    let caught_up =
+                        follower.kept.is_some_and(|kept| kept >= of.committed.max(of.began));
                     let lost = now.since(follower.heard) > SESSION || behind > LAG;
                     if leadership.has(n) && lost {
                         cx.probe(Probe::ReplicaOutOfSync);
@@ -362,7 +394,9 @@ impl Replicas {
                 next.in_sync = next.in_sync & !(1 << leadership.leader) | 1 << self.me;
             }
             if next != leadership {
-                return self.ask(at, Call::Swap(of.register.unwrap_or(0), next.word()), cx);
+                let swap = Call::Swap(of.register.unwrap_or(0), next.word());
+                self.all[at].proposed = next.in_sync;
+                return self.ask(at, swap, cx);
             }
         }
     }
@@ -384,6 +418,7 @@ impl Replicas {
     ) {
         if let Some((_, Some(word))) = self.asking.answered(from, message, cx) {
             self.asking.calm(cx);
+            self.all[self.asked].proposed = 0;
             let seen = self.all[self.asked].register.unwrap_or(0);
             if word >> 32 >= seen >> 32 {
                 self.adopt(self.asked, word, log, cx);
@@ -395,18 +430,13 @@ impl Replicas {
     /// Keeps what it has, one write after the other.
     fn write(&mut self, log: &InputLog, cx: &mut Cx) {
         let news = self.all.iter().any(|of| of.has > of.kept);
-        if self.writing.is_some() || self.reading.is_some() || !news {
+        if self.file.is_writing() || !self.file.is_ready() || !news {
             return;
         }
         let size = self.all.iter().zip(log.partitions.iter());
         let size: u64 = size.map(|(of, log)| log.size(of.kept, of.has)).sum();
         let ends: Vec<u64> = self.all.iter().map(|of| of.has).collect();
-        let data = Payload::new(Frames::default().next(0, |out| ends.put(out)));
-        let data = data.clone().weighed(data.size() + size);
-        let disk = |op| cx.disk(MAIN, op);
-        let new = FileName::from("broker/replicas.new");
-        let file = Replacement::begin(new, file(), data, ReplacementProof::Synced, disk);
-        self.writing = Some((file, ends));
+        self.file.write_with(ends, size, cx);
     }
 
     /// A disk operation is done.
@@ -420,37 +450,21 @@ impl Replicas {
         log: &InputLog,
         cx: &mut Cx,
     ) -> Result<(), Unknown> {
-        if self.reading.take_if(|of| *of == ticket).is_some() {
-            if let Ok(DiskReply::Data(data)) = result {
-                // What cannot be read, the others have.
-                let ends = frame(0, data.bytes(), 0).and_then(|(_, body, _)| Vec::decode(body));
-                for (of, end) in self.all.iter_mut().zip(ends.unwrap_or_default()) {
-                    (of.has, of.kept) = (end, end);
-                }
-            } else if result != Err(&DiskError::NotFound) {
-                return Err(Unknown);
-            }
+        let was_ready = self.file.is_ready();
+        let changed = self.file.on_disk(ticket, result, cx)?.is_some();
+        for (of, end) in self.all.iter_mut().zip(self.file.get()) {
+            (of.has, of.kept) = (of.has.max(*end), *end);
+        }
+        if !was_ready && self.file.is_ready() {
             self.wish(cx);
             self.wake(BEAT, cx);
-            return Ok(());
-        }
-        let Some((mut file, ends)) = self.writing.take() else { return Ok(()) };
-        match file.on_disk(ticket, result, |op| cx.disk(MAIN, op)) {
-            ReplacementProgress::More => self.writing = Some((file, ends)),
-            ReplacementProgress::Failed => return Err(Unknown),
-            ReplacementProgress::Done => {
-                self.all.iter_mut().zip(ends).for_each(|(of, end)| of.kept = end);
-                self.commit(cx);
-                for broker in (0..self.cluster.brokers.len()).filter(|of| *of != self.me) {
-                    self.answer(broker, log, cx);
-                }
-                self.write(log, cx);
+        } else if changed {
+            self.commit(cx);
+            for broker in (0..self.cluster.brokers.len()).filter(|of| *of != self.me) {
+                self.answer(broker, log, cx);
             }
+            self.write(log, cx);
         }
         Ok(())
     }
-}
-
-fn file() -> FileName {
-    FileName::from("broker/replicas")
 }
