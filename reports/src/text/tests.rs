@@ -336,6 +336,7 @@ fn every_finding_about_raft_has_its_sentence() {
         R::AppliedDifferently { entry, first: newer },
         R::CommittedWithoutQuorum { index, having: vec![leader], voters: 3 },
         R::DroppedBySnapshot { entry, last: Index(9) },
+        R::OtherMembership { voters: 3, expected: 2 },
         R::OverlappingChange { index, pending: Index(3) },
         R::EarlyChange { index, term },
     ];
@@ -357,6 +358,7 @@ fn every_finding_about_the_cluster_has_its_sentence() {
     let all = [
         (worker, C::FollowsOldLeader { term: Term(2), newer: Term(3) }),
         (store, C::FileNotDurable { checkpoint, task }),
+        (store, C::ReplicaMissing { checkpoint, task }),
         (store, C::FileGone { checkpoint, file }),
         (store, C::ReplicaNotReplaced { checkpoint, task, waited }),
         (leader, C::TooFewReplicas { checkpoint, task, waited }),
@@ -371,6 +373,7 @@ fn every_finding_about_the_cluster_has_its_sentence() {
         (worker, C::TaskIdle { task, waited }),
         (worker, C::NoMember { generation: G2 }),
         (broker, C::CommittedMissing { partition: Partition(1), end: 7, committed: 9 }),
+        (broker, C::ReplicaBehind { partition: Partition(1), kept: 7, committed: 9 }),
         (broker, C::TwoBrokersLead { partition: Partition(1), epoch: 3 }),
         (broker, C::OutOfTurn { task, root: root(17), next: root(12) }),
         (broker, C::TwoActiveReaders { task, other: cluster.task("count"), root: root(17) }),

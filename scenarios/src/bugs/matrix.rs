@@ -243,7 +243,7 @@ pub(super) const ROWS: &[Bug] = &[
         in "even" breaks DurableQuorum | ElectionSafety),
     bug!("raft-membership-late" RaftMembershipLate, "dissertation 4.1":
         "a membership change takes effect only when it is committed"
-        in "membership" breaks DurableQuorum),
+        in "membership" breaks DurableQuorum | OneChange),
     bug!("raft-membership-unguarded" RaftMembershipUnguarded, "raft-dev, July 2015":
         "membership can change during another change, or before the leader has committed in its \
          term"
@@ -659,7 +659,7 @@ pub(super) const ROWS: &[Bug] = &[
         in "accounts" breaks StateEqualsOracle | OutputEqualsOracle),
     bug!("events-applied-twice" EventsAppliedTwice, "a snapshot without its place in the journal":
         "with event sourcing, the events of a snapshot are applied again after it"
-        in "swarm-joins" breaks StateEqualsOracle | OutputEqualsOracle),
+        in "swarm-joins" breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder),
     bug!("old-owner-answers" OldOwnerAnswers, "a request without its generation":
         "a task that reads state of another component takes the answer of an owner of an older \
          generation"

@@ -1,7 +1,7 @@
 //! Verifies: that a partition has one leader in each epoch, and that a broker that takes one over
-//! has all records that were committed before (`committed-records`).
+//! or counts as in sync has all records that were committed (`committed-records`).
 //!
-//! Does not verify: who is in sync, or how soon a silent leader is replaced.
+//! Does not verify: what a broker has while it is down, or how soon a silent leader is replaced.
 
 use stormglass_engine::model::ids::Partition;
 use stormglass_engine::observation::Observation;
@@ -9,7 +9,7 @@ use stormglass_engine::observation::input::InputEvent;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 
-use super::checker::{Checker, Conditions, Seen};
+use super::checker::{Checker, Conditions, Findings, Look, ReplicaLook, Seen};
 use super::finding::{ClusterFinding, Invariant, Subject, Witness};
 use crate::scenario::Role;
 
@@ -40,7 +40,9 @@ impl Checker for Brokers {
                 (partition, epoch)
             }
             InputEvent::TakenOver { partition, epoch, end } => {
+                // It may hear of its epoch when a later one has begun: then it commits nothing.
                 if let Some(&(committed, told)) = self.committed.get(&partition)
+                    && self.leaders.get(&partition).is_none_or(|(newest, _)| *newest <= epoch)
                     && end < committed
                 {
                     let what = ClusterFinding::CommittedMissing { partition, end, committed };
@@ -57,6 +59,20 @@ impl Checker for Brokers {
             }
             Some((newest, _)) if newest >= epoch => {}
             _ => drop(self.leaders.insert(partition, (epoch, broker))),
+        }
+    }
+
+    fn looked(&mut self, look: &Look<'_>, findings: &mut Findings) {
+        for &ReplicaLook { partition, epoch, broker, kept } in &look.in_sync {
+            let is_current =
+                self.leaders.get(&partition).is_some_and(|(newest, _)| *newest == epoch);
+            if let Some(&(committed, told)) = self.committed.get(&partition)
+                && is_current
+                && kept < committed
+            {
+                let what = ClusterFinding::ReplicaBehind { partition, kept, committed };
+                findings.report(Subject::Role(Role::Broker), what.of(broker), [told]);
+            }
         }
     }
 }

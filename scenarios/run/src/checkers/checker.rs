@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use stormglass_engine::api::topology::Topology;
 use stormglass_engine::model::files::FileId;
-use stormglass_engine::model::ids::{Generation, TaskId};
+use stormglass_engine::model::ids::{Generation, Partition, TaskId};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::table::rows::LatestRows;
@@ -152,6 +152,10 @@ pub(crate) struct Look<'a> {
     pub(crate) tables: Vec<(NodeId, LatestRows)>,
     /// A worker whose tasks follow the current plan, but whose supervisor is no member.
     pub(crate) outsider: Option<(Generation, NodeId)>,
+    /// The membership that each coordinator uses: the number of voters, and whether it is joint.
+    pub(crate) memberships: Vec<(NodeId, (u16, bool))>,
+    /// Each replica of the input that its leader counts as in sync, unless its disk was damaged.
+    pub(crate) in_sync: Vec<ReplicaLook>,
     /// What is wrong with files of retained checkpoints.
     pub(crate) files: Vec<FileLook>,
     /// Number of files of retained checkpoints, if something is wrong with any.
@@ -160,6 +164,17 @@ pub(crate) struct Look<'a> {
 
 /// An upload: the object store, the file, the number of the upload, and that of parts that came.
 pub(crate) type UploadLook = (NodeId, FileId, u32, u32);
+
+/// A replica of a partition of the input.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ReplicaLook {
+    pub(crate) partition: Partition,
+    /// The epoch of the leader that counts it.
+    pub(crate) epoch: u32,
+    pub(crate) broker: NodeId,
+    /// Records on its disk.
+    pub(crate) kept: u64,
+}
 
 /// The acker of a source task.
 #[derive(Clone, Copy, Debug)]

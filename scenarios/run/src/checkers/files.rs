@@ -30,6 +30,8 @@ const MIB: u64 = 1 << 20;
 pub(crate) enum FileLook {
     /// A task acknowledged a checkpoint, and this store has a file of it that is not durable.
     NotDurable(CheckpointId, TaskId, NodeId),
+    /// A checkpoint has completed that names this store for a file which the store does not have.
+    Missing(CheckpointId, TaskId, NodeId),
     /// No store has a file of a retained checkpoint any more. It was destroyed as the proof says.
     Gone(Proof),
     /// Fewer stores have a file of a retained checkpoint than should.
@@ -169,12 +171,18 @@ impl Files {
         }
     }
 
-    /// A store has a file that was acknowledged and is not durable.
+    /// A file was acknowledged that a store does not have, or not durably.
     pub(super) fn not_durable(file: &FileLook, findings: &mut Findings) {
-        if let FileLook::NotDurable(checkpoint, task, store) = *file {
-            let what = ClusterFinding::FileNotDurable { checkpoint, task }.of(store);
-            findings.report(Subject::Role(Role::Store), what, []);
-        }
+        let what = match *file {
+            FileLook::NotDurable(checkpoint, task, store) => {
+                ClusterFinding::FileNotDurable { checkpoint, task }.of(store)
+            }
+            FileLook::Missing(checkpoint, task, store) => {
+                ClusterFinding::ReplicaMissing { checkpoint, task }.of(store)
+            }
+            FileLook::Gone(_) | FileLook::Short(..) => return,
+        };
+        findings.report(Subject::Role(Role::Store), what, []);
     }
 
     /// No store has a file, and there is no proof that faults destroyed it.

@@ -16,7 +16,7 @@ use stormglass_sim::hash::Mixer;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 
-use super::checker::{Checker, Conditions, Seen};
+use super::checker::{Checker, Conditions, Findings, Look, Seen};
 use super::finding::{Invariant, LogEntry, RaftFinding, Subject, Witness};
 
 mod durable;
@@ -107,6 +107,16 @@ impl Checker for Raft {
                 self.applied((index, term, print), seen);
             }
             _ => {}
+        }
+    }
+
+    /// "A server always uses the latest configuration in its log" (Ongaro's dissertation, 4.1).
+    fn looked(&mut self, look: &Look<'_>, findings: &mut Findings) {
+        for &(node, used) in &look.memberships {
+            if let Some(newest) = self.membership(node).filter(|newest| *newest != used) {
+                let what = RaftFinding::OtherMembership { voters: used.0, expected: newest.0 };
+                findings.report(Subject::COORDINATOR, what.of(node), []);
+            }
         }
     }
 }

@@ -18,7 +18,7 @@ use stormglass_sim::time::{Instant, Span};
 use super::Run;
 use super::effects::FaultState;
 use crate::budget::quorum;
-use crate::checkers::checker::{FreeTask, Look, TreeLook, UploadLook};
+use crate::checkers::checker::{FreeTask, Look, ReplicaLook, TreeLook, UploadLook};
 use crate::checkers::files::FileLook;
 use crate::checkers::finding::Witness;
 use crate::observer::RunObserver;
@@ -67,6 +67,8 @@ impl Run {
                 true if rests => RARELY,
                 true => SELDOM,
             };
+        let shape =
+            |(node, of): (NodeId, &Membership)| (node, (of.voters.len() as u16, of.is_joint()));
         let look = Look {
             now,
             disturbed: &self.disturbed,
@@ -81,6 +83,8 @@ impl Run {
             free: self.free_tasks(&calm),
             tables: self.table_nodes(),
             outsider: self.outsider(),
+            memberships: self.memberships().map(shape).collect(),
+            in_sync: self.in_sync(),
             files_kept: if files.is_empty() { 0 } else { self.files_kept() },
             files,
         };
@@ -265,13 +269,29 @@ impl Run {
             since.sort_unstable();
             since.get(quorum(voters.len()) - 1).copied().unwrap_or(Instant::ZERO)
         };
-        let known = coordinators.iter().filter_map(|node| match self.world.process(*node)? {
-            Node::Coordinator(coordinator) => coordinator.membership(),
-            _ => None,
-        });
-        let since =
-            known.map(|Membership { voters, outgoing, .. }| half(voters).max(half(outgoing)));
+        let since = self.memberships().map(|(_, of)| half(&of.voters).max(half(&of.outgoing)));
         since.max().unwrap_or(self.world.now())
+    }
+
+    /// The membership that each coordinator uses, if it has read its log.
+    fn memberships(&self) -> impl Iterator<Item = (NodeId, &Membership)> {
+        self.places.each(Role::Coordinator).filter_map(|node| match self.world.process(node)? {
+            Node::Coordinator(coordinator) => Some((node, coordinator.membership()?)),
+            _ => None,
+        })
+    }
+
+    fn in_sync(&self) -> Vec<ReplicaLook> {
+        let process = |node| match self.world.process(node)? {
+            Node::Broker(broker) => Some(broker),
+            _ => None,
+        };
+        let leaders = self.places.each(Role::Broker).filter_map(process);
+        let look = |(partition, epoch, broker)| {
+            let kept = process(broker)?.kept(partition).filter(|_| !self.is_damaged(broker))?;
+            Some(ReplicaLook { partition, epoch, broker, kept })
+        };
+        leaders.flat_map(|leader| leader.in_sync()).filter_map(look).collect()
     }
 
     /// The metadata that knows most checkpoints.
@@ -381,11 +401,23 @@ impl Run {
         }
     }
 
-    /// A checkpoint has completed: none of the files that it names was volatile.
+    /// A checkpoint has completed: each store that it names for a new file has that file, and none
+    /// of them was volatile.
     pub(super) fn look_at_completed(&mut self) {
         let Some(completed) = self.completed.last().cloned() else { return };
+        let stores = self.places.all(Role::Store);
+        for file in files_of(&completed).filter(|file| file.id.checkpoint == completed.checkpoint) {
+            let path = store::path_of(file.id);
+            let lacks = |node: &NodeId| {
+                self.world.cached_file(node.machine, &path).is_none() && !self.is_damaged(*node)
+            };
+            if let Some(store) = file.replicas.iter().map(|at| stores[usize::from(at)]).find(lacks)
+            {
+                let found = FileLook::Missing(completed.checkpoint, file.id.task, store);
+                self.world.watcher_mut().checkers.looked_at(&found);
+            }
+        }
         for (id, store) in std::mem::take(&mut self.volatile) {
-            let stores = self.places.all(Role::Store);
             let named = |file: &&FileRef| {
                 file.id == id && file.replicas.iter().any(|at| stores[usize::from(at)] == store)
             };

@@ -23,6 +23,10 @@ findings! {
     FileNotDurable { checkpoint: CheckpointId, task: TaskId } = "file-not-durable":
         "would lose a file of checkpoint {checkpoint:#} with its power, though {task} has \
         acknowledged it",
+    /// A completed checkpoint counts a replica that was never written.
+    ReplicaMissing { checkpoint: CheckpointId, task: TaskId } = "replica-missing":
+        "does not have a file of {task} in checkpoint {checkpoint:#}, though the checkpoint counts \
+        it as a replica",
     /// No store has a file of a retained checkpoint, and no fault destroyed it.
     FileGone { checkpoint: CheckpointId, file: Name } = "file-gone":
         "should have {file}, which checkpoint {checkpoint:#} needs; no store has it, and no fault \
@@ -97,6 +101,10 @@ findings! {
     /// A broker that took a partition over lacks committed records.
     CommittedMissing { partition: Partition, end: u64, committed: u64 } = "committed-missing":
         "leads {partition} with {end:record}, though {committed:record} were committed",
+    /// A broker that could take a partition over lacks committed records.
+    ReplicaBehind { partition: Partition, kept: u64, committed: u64 } = "replica-behind":
+        "counts as in sync for {partition} with {kept:record}, though {committed:record} were \
+        committed",
     /// Two brokers lead a partition in the same epoch.
     TwoBrokersLead { partition: Partition, epoch: u32 } = "two-brokers-lead":
         "leads {partition} in epoch {epoch}, in which another broker leads it",

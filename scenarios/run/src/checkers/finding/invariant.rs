@@ -55,8 +55,8 @@ invariants! {
     DurableQuorum = "durable-quorum":
         "an entry is committed only after a quorum has made it durable",
     OneChange = "one-change":
-        "the membership changes one step at a time, after the leader has committed an entry of \
-         its term",
+        "replicas use the newest membership in their logs; it changes one step at a time, after \
+         the leader has committed an entry of its term",
     Linearizable = "linearizable":
         "one order of all operations on a register explains every answer",
     Available = "available":
@@ -76,7 +76,7 @@ invariants! {
     ReadOnce = "read-once": "a record is read again only after a failure",
     NoStall = "no-stall": "tasks work while there is work and nothing is in their way",
     CommittedRecords = "committed-records":
-        "a partition has one leader per epoch, and each new one has all committed records",
+        "a partition has one leader per epoch, and replicas in sync have all committed records",
     QueueOrder = "queue-order":
         "a queue delivers records in its order, and only to its active reader",
     AcknowledgedForGood = "acknowledged-for-good":

@@ -103,6 +103,10 @@ findings! {
         {last}",
 
     [OneChange]
+    /// A replica uses another membership than the newest one in its log.
+    OtherMembership { voters: u16, expected: u16 } = "other-membership":
+        "uses a membership of {voters:voter} that is not the newest one in its log, which has \
+        {expected:voter}",
     /// A leader began a change of the membership before the one before it was committed.
     OverlappingChange { index: Index, pending: Index } = "overlapping-change":
         "changed the membership by entry {index} before the change by entry {pending} was \

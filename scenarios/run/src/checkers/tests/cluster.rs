@@ -4,8 +4,9 @@
 use std::sync::Arc;
 
 use stormglass_engine::coordinator::restart::RestartStrategy;
-use stormglass_engine::model::ids::{CheckpointId, Generation, TaskId};
+use stormglass_engine::model::ids::{CheckpointId, Generation, Partition, TaskId};
 use stormglass_engine::observation::files::FileEvent;
+use stormglass_engine::observation::input::InputEvent;
 use stormglass_engine::observation::{
     AbortReason, Call, CheckpointStep, Observation as O, OperationId, Suspicion,
 };
@@ -15,7 +16,7 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use super::super::Checkers;
-use super::super::checker::{Conditions, FreeTask, Look};
+use super::super::checker::{Conditions, FreeTask, Look, ReplicaLook};
 use super::super::files::FileLook;
 use super::mini::Mini;
 use super::{conditions, gone, topologies};
@@ -75,6 +76,8 @@ impl History {
                 free: Vec::new(),
                 tables: Vec::new(),
                 outsider: None,
+                memberships: Vec::new(),
+                in_sync: Vec::new(),
                 files: Vec::new(),
                 files_kept: 0,
             };
@@ -124,6 +127,34 @@ fn a_majority_that_can_commit_does() {
     let mut struck = start();
     struck.rest(1).see(CLIENT, ask(1)).disturbed.insert(CLIENT, Instant(2_000_000_000));
     assert_eq!(struck.rest(9).found(), []);
+}
+
+#[test]
+fn a_coordinator_uses_the_newest_membership_in_its_log() {
+    let (index, term) = (Index(1), Term(1));
+    let found = |used: (u16, bool)| {
+        let mut history = start();
+        history.see(LEADER, O::Raft(RaftPoint::Appended { index, term, print: 0 }));
+        let changed = RaftPoint::MembershipChanged { index, voters: 2, joint: false };
+        history.see(LEADER, O::Raft(changed));
+        history.look(1, |look| look.memberships.push((LEADER, used))).found().first().copied()
+    };
+    assert_eq!(found((2, false)), None);
+    assert_eq!(found((1, false)), Some(Invariant::OneChange));
+    assert_eq!(found((2, true)), Some(Invariant::OneChange));
+}
+
+#[test]
+fn a_replica_in_sync_has_what_is_committed() {
+    let partition = Partition(0);
+    let found = |epoch, kept| {
+        let replica = ReplicaLook { partition, epoch, broker: STORE, kept };
+        let mut history = start();
+        history.see(WORKER, O::Input(InputEvent::Committed { partition, epoch: 2, end: 9 }));
+        history.look(1, |look| look.in_sync.push(replica)).found().first().copied()
+    };
+    assert_eq!([found(2, 9), found(2, 8)], [None, Some(Invariant::CommittedRecords)]);
+    assert_eq!(found(1, 8), None, "a deposed leader does not say who can take over");
 }
 
 #[test]
@@ -341,6 +372,7 @@ fn files_of_checkpoints_stay() {
     };
     let lost = [Invariant::DurableFiles];
     assert_eq!(find(FileLook::NotDurable(checkpoint, task, STORE)), lost);
+    assert_eq!(find(FileLook::Missing(checkpoint, task, STORE)), lost);
     assert_eq!(find(FileLook::Gone(gone(4, &[0, 1], &[0]))), lost);
     assert_eq!(find(FileLook::Gone(gone(4, &[0, 1], &[0, 1]))), []);
     assert_eq!(find(FileLook::Short(checkpoint, task)), []);
