@@ -22,6 +22,8 @@ pub enum Work {
         registers: u16,
         /// The longest pause between two operations.
         pause: Span,
+        /// Whether it changes them. One that only reads stays with a leader that cannot commit.
+        writes: bool,
         /// When to stop.
         until: Instant,
     },
@@ -100,12 +102,13 @@ impl Client {
     fn begin(&mut self, cx: &mut Cx) {
         let mut until = Instant::FAR;
         let what = match &self.work {
-            Work::Registers { registers, .. } => {
+            Work::Registers { registers, writes, .. } => {
                 let key = cx.below(u64::from(*registers).max(1)) as u16;
                 // Values differ, so that a history has few explanations.
                 let value = cx.random() >> 32 | 1;
                 let calls = [Call::Read, Call::Read, Call::Set(value), Call::Add(value)];
-                Asked::Call(key, calls[cx.below(calls.len() as u64) as usize])
+                let call = calls[cx.below(calls.len() as u64) as usize];
+                Asked::Call(key, if *writes { call } else { Call::Read })
             }
             Work::Script(steps) => {
                 let ClientStep { asked, patience, .. } = &steps[self.asking.number as usize];

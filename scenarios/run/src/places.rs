@@ -322,8 +322,11 @@ impl Places {
         world: &mut World<Node, W>,
     ) {
         assert_eq!(world.machine_count(), usize::from(self.first), "the next machines are ours");
+        // The times of operations are true times, like those of faults.
+        let operators = self.machines_of(Role::Operator);
         for (number, id) in (0..).zip(self.machines()) {
-            let clock_ppm = scenario.clock_ppm(seed, number);
+            let drifts = !operators.contains(&id);
+            let clock_ppm = if drifts { scenario.clock_ppm(seed, number) } else { 0 };
             let wall_offset = scenario.wall_offset(seed, number);
             let workers = self.worker_machines();
             let network = &scenario.network;
@@ -403,8 +406,9 @@ impl Places {
             world.boot(node, Node::Writer(Box::new(writer)));
         }
         let until = Instant::ZERO + input::duration(log);
-        for node in self.each(Role::Client) {
-            let work = Work::Registers { registers: REGISTERS, pause: CLIENT_PAUSE, until };
+        for (number, node) in (1..).zip(self.each(Role::Client)) {
+            let writes = number % 3 != 0;
+            let work = Work::Registers { registers: REGISTERS, pause: CLIENT_PAUSE, writes, until };
             world.boot(node, Node::Client(Client::new(Arc::clone(&cluster), work)));
         }
         for node in self.each(Role::QueryClient) {

@@ -554,6 +554,16 @@ impl Run {
         }
     }
 
+    /// Switches rare events off in the middle of the lull. They are no faults, but skipped
+    /// heartbeats or declined checkpoints can keep a correct job from finishing.
+    fn end_rare_events(&mut self, now: Instant) {
+        if now + self.lull.scale(1, 2) >= self.deadline() {
+            for event in &self.setup.plan.rare_events {
+                self.world.enable_rare_event(*event, 0);
+            }
+        }
+    }
+
     fn deadline(&self) -> Instant {
         let end_of_input = Instant::ZERO + self.duration;
         end_of_input.max(self.healed) + self.lull
@@ -637,6 +647,7 @@ impl Run {
         }
         if now >= self.next_sample {
             self.next_sample += SAMPLE;
+            self.end_rare_events(now);
             self.keep_services();
             self.look_round();
             self.look_on(now);

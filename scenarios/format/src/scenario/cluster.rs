@@ -36,7 +36,7 @@ settings! {
         /// "1..7".
         pub coordinators: Between<u16> = Between::just(1),
         /// Number of clients that read and write the replicated metadata all the time, each on a
-        /// machine of its own. They test whether it is linearizable.
+        /// machine of its own. They test whether it is linearizable. Every third one only reads.
         pub clients: u16 = 0,
         /// Number of brokers, each on a machine of its own and with a copy of the whole input. A
         /// record can be read when all brokers that are in sync have it.
@@ -81,7 +81,8 @@ settings! {
         pub restart_delay: Span = Span::secs(1),
         /// Maximum time for a worker process to start.
         pub worker_start_timeout: Span = Span::secs(10),
-        /// Maximum time for a worker to deploy its tasks with restored state.
+        /// Maximum time for a worker to deploy its tasks. It begins anew with each heartbeat during
+        /// which state is restored.
         pub deploy_timeout: Span = Span::secs(10),
         /// CPU time that each worker needs to deploy its tasks, without restoring their state.
         pub deploy_time: Span = Span::ZERO,
