@@ -71,6 +71,9 @@ impl Case {
         if !scenario.drew.is_empty() {
             // What the seed drew is among them already.
             settings.push("draw=[]".to_string());
+            if scenario.origin.states("unusual-settings") {
+                settings.push("unusual-settings=0%".to_string());
+            }
         }
         Ok(Case {
             version: VERSION,

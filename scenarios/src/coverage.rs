@@ -19,7 +19,7 @@ const SEEDS: u64 = 64;
 
 /// The rare events that some seed of a scenario can bring about, in their fixed order.
 pub fn within_reach(scenario: &Scenario) -> Vec<Probe> {
-    let seeds = if scenario.draws.is_empty() { 1 } else { SEEDS };
+    let seeds = if scenario.draws_settings() { SEEDS } else { 1 };
     let drawn: Vec<Scenario> = (0..seeds).map(|seed| scenario.drawn(seed)).collect();
     let reached = |probe: &Probe| drawn.iter().any(|scenario| reaches(scenario, *probe));
     Probe::ALL.iter().copied().filter(reached).collect()

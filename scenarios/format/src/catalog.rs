@@ -32,10 +32,10 @@ const ENTRIES: &[CatalogEntry] = entries!["":
     "coordinator-storm" "data-storm" "database" "elastic" "flight-delays" "growing-files" "hot-spot"
     "interval" "line-count" "machine-load" "objects" "outage" "page-views" "pipeline" "queries"
     "queue" "reference" "replicated" "rolling-restart" "shared-cluster" "stateful-bolts" "storm"
-    "swarm" "swarm-acking" "swarm-batches" "swarm-control" "swarm-database" "swarm-files"
-    "swarm-flow" "swarm-input" "swarm-joins" "swarm-lookups" "swarm-objects" "swarm-queue"
-    "swarm-recovery" "swarm-remote" "swarm-shared" "swarm-sql" "swarm-state" "swarm-table"
-    "swarm-time" "swarm-wire" "table" "word-count"
+    "swarm" "swarm-acking" "swarm-batches" "swarm-brokers" "swarm-control" "swarm-database"
+    "swarm-files" "swarm-flow" "swarm-input" "swarm-joins" "swarm-lookups" "swarm-objects"
+    "swarm-operations" "swarm-queue" "swarm-recovery" "swarm-remote" "swarm-shared" "swarm-sql"
+    "swarm-state" "swarm-table" "swarm-time" "swarm-wire" "table" "word-count"
 ];
 const BUGS: &[CatalogEntry] = entries!["bugs/":
     "acks" "batches" "deposed" "even" "failures" "figure-eight" "flow" "handover" "increments"

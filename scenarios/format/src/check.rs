@@ -108,6 +108,10 @@ fn all(scenario: &Scenario) -> Result<(), Wrong> {
     control::check(scenario)?;
     recovery::check(scenario)?;
     scenario.restart_strategy.as_ref().map_or(Ok(()), restart::check)?;
+    if scenario.unusual_settings.0 > 0 && scenario.origin.written().is_none() {
+        let message = "a scenario built in Rust does not say which settings are defaults";
+        return wrong("unusual-settings", message, "write the scenario in TOML");
+    }
     let storm = scenario.phases.storm;
     if storm.max > Share::percent(100) || storm.min >= storm.max {
         let message = "faults must stop after they start, and at 100% at the latest";

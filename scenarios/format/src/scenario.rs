@@ -235,6 +235,9 @@ scenario! {
     submissions "submit": Vec<SubmissionSpec> = Vec::new(),
     /// Share of seeds in which each rare event of the engine can happen.
     rare_events: Share = Share(0),
+    /// Share of seeds in which a setting that the scenario leaves at its default has an unusual
+    /// value, such as batches of one tuple or a hasty failure detector. `plan` shows the values.
+    unusual_settings: Share = Share(0),
     /// Faults: each has `at` or `on`, and one action.
     faults "fault": Vec<FaultSpec> = Vec::new(),
     /// Random fault generators, one per entry.

@@ -1,10 +1,10 @@
 //! The worlds that planted bugs are looked for in without knowledge of any of them.
 //!
 //! *Random* worlds are seeds of the general catalog: of all shipped scenarios but `aimed`, those
-//! that look for single bugs, and those that need another run for their input. Half of the seeds go
-//! to scenarios whose faults a generator makes, half to the others, in a fixed order that is the
-//! same for every bug. *Aimed* worlds are the seeds of `aimed`, which enumerate what can be done to
-//! whom in which phase. A world has a number, and the number is its seed, too.
+//! that look for single bugs, and those that need another run for their input. The more the seeds
+//! of a scenario differ, the more of them it gets, in a fixed order that is the same for every bug.
+//! *Aimed* worlds are the seeds of `aimed`, which enumerate what can be done to whom in which
+//! phase. A world has a number, and the number is its seed, too.
 
 use std::sync::Arc;
 
@@ -16,6 +16,21 @@ use crate::topologies::Registry;
 
 /// Has a column of its own.
 const AIMED: &str = "aimed";
+
+/// Random faults on what every job depends on: coordinators, workers, checkpoints and sinks.
+const CORE: [&str; 8] = [
+    "swarm",
+    "swarm-acking",
+    "swarm-control",
+    "swarm-flow",
+    "swarm-input",
+    "swarm-operations",
+    "swarm-recovery",
+    "swarm-state",
+];
+
+/// Number of faults from which a written plan counts as a storm.
+const STORM: usize = 5;
 
 /// Where worlds come from.
 #[derive(
@@ -53,12 +68,7 @@ impl Worlds {
         let (aimed, general): (Vec<_>, Vec<_>) = all.into_iter().partition(|s| s.name == AIMED);
         let scenarios = match source {
             Source::Aimed => aimed,
-            Source::Random => {
-                let (swarms, others): (Vec<_>, Vec<_>) =
-                    general.into_iter().partition(|scenario| !scenario.chaos.is_empty());
-                let pairs = others.into_iter().enumerate();
-                pairs.flat_map(|(at, one)| [swarms[at % swarms.len()].clone(), one]).collect()
-            }
+            Source::Random => round(general),
         };
         Ok(Worlds { source, scenarios, registry: Registry::default() })
     }
@@ -91,4 +101,25 @@ impl Worlds {
         guilty.topology.name = topology.to_string();
         Setup::new(&Arc::new(guilty), registry, &catalog::file, number).ok()
     }
+}
+
+/// Number of seeds that a scenario gets in a round of about 300.
+fn weight(scenario: &Scenario) -> u32 {
+    match scenario.chaos.is_empty() {
+        false if CORE.contains(&scenario.name.as_str()) => 18,
+        false => 7,
+        true if scenario.faults.len() >= STORM => 3,
+        true => 1,
+    }
+}
+
+/// Each scenario as often as its weight says, evenly spread: a part of a round has the same shares.
+fn round(scenarios: Vec<Arc<Scenario>>) -> Vec<Arc<Scenario>> {
+    let mut turns = Vec::new();
+    for scenario in &scenarios {
+        let weight = weight(scenario);
+        turns.extend((0..weight).map(|turn| ((2 * turn + 1) * 1_000 / weight, scenario)));
+    }
+    turns.sort_by_key(|(place, _)| *place);
+    turns.into_iter().map(|(_, scenario)| Arc::clone(scenario)).collect()
 }

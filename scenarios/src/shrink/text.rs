@@ -7,7 +7,7 @@ use crate::scenario::SourceText;
 /// What comes first in a text, in this order.
 const FIRST: [&str; 5] = ["name", "guarantee", "topology", "input", "cluster"];
 /// What a plan has already: who draws it is of no use any more.
-const DRAWN: [&str; 5] = ["summary", "fault", "chaos", "draw", "rare-events"];
+const DRAWN: [&str; 6] = ["summary", "fault", "chaos", "draw", "rare-events", "unusual-settings"];
 
 /// The keys of a scenario, with their values.
 #[derive(Clone, Debug, PartialEq)]

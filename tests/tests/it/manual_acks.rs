@@ -9,7 +9,8 @@ use stormglass_tests::runs::{assert_holds, scenario, setup};
 fn a_failed_tuple_is_read_again_at_once() {
     for recovery in ["acking", "stateful-bolts", "replay"] {
         let recovery = format!("recovery={recovery}");
-        let settings = ["draw=[]", "input.words.count=2000", "rare-events=0%", &recovery];
+        let usual = ["draw=[]", "rare-events=0%", "unusual-settings=0%"];
+        let settings = [&usual[..], &["input.words.count=2000", &recovery]].concat();
         let stormy = scenario("swarm-lookups", &settings);
         let calm = Scenario { chaos: vec![], ..(*stormy).clone() };
         let outcome = setup(&calm.into(), 3).run();

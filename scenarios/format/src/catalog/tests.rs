@@ -21,7 +21,19 @@ fn every_shipped_scenario_can_be_planned() {
         let certain = scenario.faults.iter().filter(|fault| fault.chance == FaultSpec::CERTAIN);
         let least: u32 = certain.map(|fault| fault.times.min % u32::MAX).sum();
         assert!(plan.faults.len() >= least as usize);
-        assert_eq!(plan.operations.len(), scenario.operations.len());
+        assert_eq!(plan.operations.len(), scenario.drawn(7).operations.len());
+    }
+}
+
+/// Settings are drawn before the topology is known.
+#[test]
+fn unusual_settings_fit_every_shipped_topology() {
+    for entry in list().iter().filter(|entry| entry.text.contains("unusual-settings")) {
+        let scenario = load(entry.name, &["unusual-settings=100%"]).unwrap();
+        for seed in 0..3 {
+            let topology = scenario.drawn(seed).topology(&Registry::default());
+            topology.unwrap_or_else(|problem| panic!("{problem}"));
+        }
     }
 }
 

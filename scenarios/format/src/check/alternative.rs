@@ -5,8 +5,8 @@ use stormglass_sim::hash::fingerprint;
 use stormglass_sim::settings::TreeNode;
 
 use crate::problem::Problem;
-use crate::scenario::{Alternative, Scenario};
-use crate::units::Between;
+use crate::scenario::{Alternative, DrawSpec, Scenario};
+use crate::units::{Between, Share};
 
 /// Maximum number of combinations of one scenario: each is checked when it is read.
 const MOST_COMBINATIONS: usize = 512;
@@ -16,9 +16,9 @@ impl Scenario {
     /// number of coordinators. Runs, plans and summaries use this one.
     #[must_use]
     pub fn drawn(&self, seed: u64) -> Scenario {
-        let mut drawn = match self.draws.is_empty() {
-            true => self.clone(),
-            false => self.with_alternatives(seed),
+        let mut drawn = match self.draws_settings() {
+            true => self.with_alternatives(seed),
+            false => self.clone(),
         };
         let Between { min, max } = drawn.cluster.coordinators;
         let mut draw = RandomStream::new(seed, &[fingerprint(b"cluster.coordinators")]);
@@ -27,13 +27,38 @@ impl Scenario {
         drawn
     }
 
-    /// The scenario with the alternatives that a seed draws, which are listed in `drew`.
+    /// Whether seeds differ in other settings than the number of coordinators.
+    pub fn draws_settings(&self) -> bool {
+        !self.draws.is_empty() || self.unusual_settings.0 > 0
+    }
+
+    /// The scenario with the alternatives and unusual settings that a seed draws, which are listed
+    /// in `drew`.
     fn with_alternatives(&self, seed: u64) -> Scenario {
-        let chosen: Vec<&Alternative> = self.draws.iter().map(|draw| draw.of_seed(seed)).collect();
+        let mut chosen: Vec<&Alternative> =
+            self.draws.iter().map(|draw| draw.of_seed(seed)).collect();
+        let mut names: Vec<&String> = self.draws.iter().map(|draw| &draw.name).collect();
         let mut drawn = self.combined(&chosen).expect("every combination was checked when read");
-        let names = self.draws.iter().map(|draw| draw.name.clone());
-        drawn.drew = names.zip(chosen.iter().map(|one| one.label.clone())).collect();
-        drawn
+        let share = drawn.unusual_settings;
+        let unusual = if share.0 > 0 { DrawSpec::unusual() } else { Vec::new() };
+        for draw in unusual.iter().filter(|draw| draw.is_in(seed, share)) {
+            let mut paths = draw.one_of.iter().flat_map(Alternative::paths);
+            if paths.any(|path| drawn.origin.states(path)) {
+                continue;
+            }
+            chosen.push(draw.of_seed(seed));
+            // A value that contradicts another setting is left out.
+            match self.combined(&chosen) {
+                Ok(with) => {
+                    drawn = with;
+                    names.push(&draw.name);
+                }
+                Err(_) => drop(chosen.pop()),
+            }
+        }
+        let labels = chosen.iter().map(|one| one.label.clone());
+        let drew = names.into_iter().cloned().zip(labels).collect();
+        Scenario { drew, unusual_settings: Share(0), ..drawn }
     }
 
     fn combined(&self, chosen: &[&Alternative]) -> Result<Scenario, Problem> {

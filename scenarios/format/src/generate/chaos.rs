@@ -60,7 +60,7 @@ pub(super) fn add(
         Generator::Rolling { who, down, every } => {
             correlated::rolling(&storm, keyed, *who, down, every)
         }
-        Generator::Handover { times } => handover::faults(&storm, keyed, times),
+        Generator::Handover { times } => handover::faults(&storm, keyed, times, &plan.operations),
         Generator::Swarm { kinds, each, triggered } => {
             swarm::faults(&storm, keyed, kinds, each, *triggered)
         }

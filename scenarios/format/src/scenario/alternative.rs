@@ -9,7 +9,8 @@ use stormglass_sim::settings::{
     Mistake, Schema, SettingsTree, SettingsValue, TreeEntry, TreeKey, TreeNode,
 };
 
-use super::document::rename;
+use super::document::{parse_shipped, rename};
+use crate::units::Share;
 
 /// A choice that each seed makes.
 #[derive(Clone, Debug, PartialEq)]
@@ -67,6 +68,11 @@ impl SettingsValue for DrawSpec {
 }
 
 impl Alternative {
+    /// The keys that it sets, as `key.path`.
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &str> {
+        self.settings.iter().filter_map(|setting| Some(setting.split_once('=')?.0))
+    }
+
     fn of(table: &TreeNode) -> Result<Alternative, Mistake> {
         let SettingsTree::Table(entries) = &table.tree else {
             return Err(table.mistake(format!("expected a table, found {}", table.words()), ""));
@@ -107,6 +113,23 @@ fn flatten(table: &[TreeEntry], path: &str, settings: &mut Vec<String>, values: 
 }
 
 impl DrawSpec {
+    /// The choices of `unusual-settings`.
+    pub(crate) fn unusual() -> Vec<DrawSpec> {
+        let choice = |TreeEntry { key, value, .. }: &TreeEntry| {
+            let mut tables = Vec::<TreeNode>::new();
+            let one_of =
+                tables.read(value).and_then(|()| tables.iter().map(Alternative::of).collect());
+            DrawSpec { name: key.clone(), one_of: one_of.expect("a test reads all of them") }
+        };
+        parse_shipped(include_str!("unusual.toml")).entries().iter().map(choice).collect()
+    }
+
+    /// True for this share of all seeds, by the seed and the name alone.
+    pub(crate) fn is_in(&self, seed: u64, share: Share) -> bool {
+        let purpose = [fingerprint(b"unusual"), fingerprint(self.name.as_bytes())];
+        RandomStream::new(seed, &purpose).below(1_000_000) < u64::from(share.0)
+    }
+
     /// What a seed draws: it depends on the seed and the name alone.
     pub(crate) fn of_seed(&self, seed: u64) -> &Alternative {
         let purpose = [fingerprint(b"draw"), fingerprint(self.name.as_bytes())];

@@ -81,9 +81,9 @@ stormglass_sim::choices! {
             /// Time from one restart to the next.
             every: Between<Span> = Between { min: Span::secs(1), max: Span::secs(3) },
         },
-        /// Faults between a decision and its effect: a service, a coordinator or a worker fails
-        /// when a checkpoint, a generation or a leader has been decided and others have yet to act
-        /// on it, and soon after that a worker crashes.
+        /// Faults between a decision and its effect: a process is out at a moment of a checkpoint,
+        /// a recovery, an election or an operation, and soon after that another one fails. A
+        /// recovery or an election gets the crash that causes it.
         Handover "handover" {
             /// How often: a number or a range.
             times: Between<u32> = Between { min: 1, max: 3 },

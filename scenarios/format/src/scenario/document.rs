@@ -90,6 +90,15 @@ impl SourceText {
     pub fn document(&self) -> Option<&TreeNode> {
         self.0.as_ref().map(|written| &written.tree)
     }
+    /// Whether the text or a setting has the key at a path (`flow.batch`).
+    pub fn states(&self, path: &str) -> bool {
+        let mut node = self.document();
+        for key in path.split('.') {
+            let entry = node.and_then(|node| node.entries().iter().find(|entry| entry.key == key));
+            node = entry.map(|entry| &entry.value);
+        }
+        node.is_some()
+    }
     /// A mistake in the value at a path (`fault.2.at`), or in what is nearest above it.
     pub fn problem(&self, path: &str, message: impl Into<String>) -> Problem {
         self.place(path, |found| found.value, message.into())
@@ -229,6 +238,24 @@ pub(super) fn rename(document: &mut TreeNode) {
             tables.push(TreeEntry { key: "cluster".to_string(), at: place, value });
         }
     }
+}
+
+/// Parses TOML that is compiled in. Its keys have no places: they are laid over other texts.
+pub(super) fn parse_shipped(text: &str) -> TreeNode {
+    fn unplace(node: &mut TreeNode) {
+        node.place = 0..0;
+        match &mut node.tree {
+            SettingsTree::List(list) => list.iter_mut().for_each(unplace),
+            SettingsTree::Table(entries) => entries.iter_mut().for_each(|entry| {
+                entry.at = 0..0;
+                unplace(&mut entry.value);
+            }),
+            _ => {}
+        }
+    }
+    let mut document = parse(text, 0).expect("a test reads it");
+    unplace(&mut document);
+    document
 }
 
 /// Parses TOML. `start` is the offset of `text` in bytes, for the places of mistakes.

@@ -40,15 +40,19 @@ fn a_bug_without_an_occasion_changes_nothing_and_one_with_an_occasion_acts() {
 }
 
 #[test]
-fn worlds_are_of_the_general_catalog_and_half_of_them_of_generators() {
+fn worlds_are_of_the_general_catalog_and_most_of_them_of_generators() {
     let worlds = Worlds::of(Source::Random).unwrap();
     let names: Vec<&str> = worlds.names().collect();
     for entry in catalog::list() {
         let is_there = !matches!(entry.name, "accounts" | "aimed" | "pipeline");
         assert_eq!(names.contains(&entry.name), is_there, "{}", entry.name);
     }
+    assert!(names.len() <= 300, "300 seeds have every scenario: {}", names.len());
     let generated = (0..names.len() as u64).filter(|n| !worlds.scenario(*n).chaos.is_empty());
-    assert_eq!(generated.count() * 2, names.len());
+    assert!(generated.count() * 4 > names.len() * 3);
+    for third in names.chunks(names.len().div_ceil(3)) {
+        assert_eq!(third.iter().filter(|name| **name == "swarm").count(), 6, "evenly spread");
+    }
     let aimed = Worlds::of(Source::Aimed).unwrap();
     assert_eq!(aimed.names().collect::<Vec<_>>(), ["aimed"]);
 }

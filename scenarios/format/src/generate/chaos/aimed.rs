@@ -4,13 +4,13 @@
 use stormglass_sim::draw::Draw;
 use stormglass_sim::time::{Instant, Span};
 
-use super::moments::{self, Need, aimed, in_storm};
+use super::moments::{self, aimed, in_storm};
 use super::repertoire::templates;
 use super::storm::Storm;
 use super::template::FaultTemplate;
 use crate::generate::draws::Keyed;
 use crate::plan::PlannedFault;
-use crate::scenario::{Action, ActionKind, OnSpec, ProtocolRole, Role, Target, Time, TriggerEvent};
+use crate::scenario::{ActionKind, OnSpec, ProtocolRole, Role, Target, Time, TriggerEvent};
 use crate::units::Between;
 
 /// Mean time until the first failure, for phases that need one.
@@ -37,7 +37,9 @@ pub(super) fn faults(storm: &Storm<'_>, keyed: &Keyed, seed: u64) -> Vec<Planned
     let aim = &all[(place % u128::from(size)) as usize];
     // The draws do not depend on the other combinations.
     let keyed = keyed.named(&aim.name()).of(round);
-    let first = opening(storm, aim.on.event, &keyed);
+    let opening = keyed.named("opening");
+    let at = storm.begins + opening.draw("after").exponential(OPENING);
+    let first = moments::opening(storm, aim.on.event, at, &opening);
     let mut on = aim.on.clone();
     if let Some(at) = first.as_ref().and_then(PlannedFault::at) {
         // The trigger waits for the consequences of this failure.
@@ -93,25 +95,4 @@ pub(super) fn aims(storm: &Storm<'_>) -> Vec<Aim> {
         add(on, &Target::It, role);
     }
     all
-}
-
-/// The crash that an event or phase needs before it can occur.
-fn opening(storm: &Storm<'_>, event: TriggerEvent, keyed: &Keyed) -> Option<PlannedFault> {
-    let down = Some(Between { min: Span::millis(300), max: Span::secs(2) });
-    let (target, down) = match moments::need(event, storm.scenario) {
-        Need::WorkerLost => (Target::Any(Role::Worker), None),
-        Need::LeaderLost => (Target::Leader, down),
-        Need::CoordinatorLags => {
-            (Target::Follower(None), Some(Between { min: Span::secs(3), max: Span::secs(6) }))
-        }
-        Need::Nothing
-        | Need::Transactions
-        | Need::Transfer
-        | Need::MembershipChange
-        | Need::Rebalance
-        | Need::StopWithSavepoint => return None,
-    };
-    let keyed = keyed.named("opening");
-    let at = storm.begins + keyed.draw("after").exponential(OPENING);
-    storm.at(&FaultTemplate { action: Action::Crash { down }, target }, at, &keyed)
 }

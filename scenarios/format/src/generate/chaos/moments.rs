@@ -1,9 +1,15 @@
 //! Events and phases that faults can wait for: which of them a scenario has, how frequent they are,
 //! what must happen before them, and which processes they involve.
 
+use stormglass_sim::time::{Instant, Span};
+
+use super::storm::Storm;
+use super::template::FaultTemplate;
+use crate::generate::draws::Keyed;
+use crate::plan::PlannedFault;
 use crate::scenario::{
-    Actor, EventKind, OnSpec, Operation, Phase, ProtocolKind, ProtocolRole, Role, Scenario, Target,
-    Time, TriggerEvent,
+    Action, Actor, EventKind, OnSpec, Operation, Phase, ProtocolKind, ProtocolRole, Role, Scenario,
+    Target, Time, TriggerEvent,
 };
 use crate::units::Between;
 
@@ -192,6 +198,37 @@ pub(super) fn need(event: TriggerEvent, scenario: &Scenario) -> Need {
         TriggerEvent::Seen(event) => of_event(event, scenario).1,
         TriggerEvent::Entered(phase) => phase.need(),
     }
+}
+
+/// The crash that an event or phase needs before it can occur.
+pub(super) fn opening(
+    storm: &Storm<'_>,
+    event: TriggerEvent,
+    at: Instant,
+    keyed: &Keyed,
+) -> Option<PlannedFault> {
+    let down = Some(Between { min: Span::millis(300), max: Span::secs(2) });
+    let (target, down) = match need(event, storm.scenario) {
+        Need::WorkerLost => (Target::Any(Role::Worker), None),
+        Need::LeaderLost => (Target::Leader, down),
+        Need::CoordinatorLags => {
+            (Target::Follower(None), Some(Between { min: Span::secs(3), max: Span::secs(6) }))
+        }
+        Need::Nothing
+        | Need::Transactions
+        | Need::Transfer
+        | Need::MembershipChange
+        | Need::Rebalance
+        | Need::StopWithSavepoint => return None,
+    };
+    storm.at(&FaultTemplate { action: Action::Crash { down }, target }, at, keyed)
+}
+
+/// The process that makes an event, or those that have a part in a phase, each with its role.
+pub(super) fn involved(on: &OnSpec) -> Vec<(Role, Target)> {
+    let TriggerEvent::Entered(phase) = on.event else { return vec![(on.role(), Target::It)] };
+    let targets = ProtocolRole::ALL.iter().filter_map(|part| aimed(phase, *part));
+    targets.filter_map(|(_, target)| Some((target.role()?, target))).collect()
 }
 
 /// A trigger that starts counting at a random time while faults are injected.

@@ -1,13 +1,13 @@
 //! Swarm testing after Groce and others (ISSTA 2012): each seed has only some kinds of faults. A
 //! kind that is missing cannot hide the bugs that it would prevent.
 
-use super::moments::{self, aimed, in_storm};
+use super::moments::{self, in_storm};
 use super::repertoire::templates;
 use super::storm::Storm;
 use super::template::FaultTemplate;
 use crate::generate::draws::Keyed;
 use crate::plan::PlannedFault;
-use crate::scenario::{ActionKind, OnSpec, ProtocolRole, Target, TriggerEvent};
+use crate::scenario::{ActionKind, OnSpec, TriggerEvent};
 use crate::units::{Between, Pick, Quantum, Share, Stated};
 use stormglass_sim::draw::Draw;
 
@@ -79,13 +79,7 @@ fn aim(template: &FaultTemplate, on: &OnSpec, keyed: &Keyed) -> FaultTemplate {
     let Some(role) = template.target.role().filter(|_| keyed.is_in("it", HALF)) else {
         return template.clone();
     };
-    let target = match on.event {
-        TriggerEvent::Seen(_) => (on.role() == role).then_some(Target::It),
-        TriggerEvent::Entered(phase) => {
-            let targets = ProtocolRole::ALL.iter().filter_map(|part| aimed(phase, *part));
-            targets.map(|(_, target)| target).find(|target| target.role() == Some(role))
-        }
-    };
+    let target = moments::involved(on).into_iter().find(|(of, _)| *of == role).map(|(_, it)| it);
     match target.filter(|target| template.is_on(role, target)) {
         Some(target) => FaultTemplate { target, ..template.clone() },
         None => template.clone(),

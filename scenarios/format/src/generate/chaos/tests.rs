@@ -27,7 +27,7 @@ fn plan(scenario: &Scenario, seed: u64) -> Plan {
 }
 
 /// Every generator, alone and all of them together.
-const GENERATORS: [&str; 9] = [
+const GENERATORS: [&str; 10] = [
     "[[chaos]]\nsteady = { crash = '3s', pause = '2s', cut = '4s', wipe = '5s' }\n",
     "[[chaos]]\nattrition = { who = 'worker', kill = '2..6', leave = 1, live = '1s' }\n",
     "[[chaos]]\nburst = { mean = '3s' }\n",
@@ -37,6 +37,7 @@ const GENERATORS: [&str; 9] = [
     "[[chaos]]\nswarm = { kinds = '10%..60%', each = '1..4' }\n",
     "[[chaos]]\nswarm = { kinds = '100%', each = '4', triggered = '0%' }\n",
     "[[chaos]]\naimed = {}\n",
+    "[[chaos]]\nhandover = { times = 4 }\n[[operation]]\nat = '50%'\nsavepoint = {}\n",
 ];
 
 /// What every plan of a generator promises.
@@ -78,6 +79,29 @@ fn the_shipped_storms_keep_their_promises() {
         let scenario = catalog::load(name, &[] as &[&str]).unwrap();
         (0..12).for_each(|seed| check(&scenario, seed));
     }
+}
+
+#[test]
+fn handovers_strike_operations_and_cause_the_recoveries_that_they_wait_for() {
+    let scenario = stormy(&GENERATORS[9].replace("times = 4", "times = 1"));
+    let (mut operations, mut recoveries, mut alone) = (0, 0, 0);
+    for seed in 0..200 {
+        let faults = plan(&scenario, seed).faults;
+        let half = Instant::ZERO + LENGTH.scale(1, 2);
+        let is_near = |at: Instant| at.since(half).max(half.since(at)) <= Span::millis(30);
+        operations += u32::from(faults.iter().filter_map(PlannedFault::at).any(is_near));
+        alone += u32::from(faults.len() == 1);
+        for fault in &faults {
+            let Trigger::On(on) = &fault.trigger else { continue };
+            if on.after.is_none() && moments::need(on.event, &scenario) == Need::WorkerLost {
+                recoveries += 1;
+                let cause = (faults[0].action.kind(), faults[0].target.role());
+                assert_eq!(cause, (ActionKind::Crash, Some(Role::Worker)), "{faults:?}");
+                assert_eq!(faults[0].at(), on.since.map(|since| Instant::ZERO + since));
+            }
+        }
+    }
+    assert!(operations > 20 && recoveries > 40 && alone > 10, "{operations} {recoveries} {alone}");
 }
 
 /// One kind more or fewer disturbs no other: neither its presence nor its draws.

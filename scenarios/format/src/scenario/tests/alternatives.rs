@@ -62,3 +62,47 @@ fn a_choice_that_makes_no_sense_is_refused_when_it_is_read() {
     let empty = wrong(all.unwrap(), "one-of = []");
     assert!(empty.contains("`one-of` is empty"), "{empty}");
 }
+
+/// [`TEXT`] with unusual settings in this share of all seeds.
+fn unusual(share: &str, settings: &[&str]) -> Scenario {
+    let text = format!("unusual-settings = '{share}'{TEXT}");
+    Scenario::parse_with(&text, "choices.toml", settings).unwrap()
+}
+
+#[test]
+fn every_unusual_value_is_drawn_by_some_seed() {
+    let mut missing = std::collections::BTreeSet::new();
+    for DrawSpec { name, one_of } in DrawSpec::unusual() {
+        missing.extend(one_of.into_iter().map(|one| (name.clone(), one.label)));
+    }
+    let scenario = unusual("50%", &[]);
+    for seed in 0..60 {
+        let drawn = scenario.drawn(seed);
+        assert!((8..28).contains(&drawn.drew.len()), "{:?}", drawn.drew);
+        assert_eq!(drawn.drawn(seed + 1), drawn, "what is drawn stays");
+        drawn.drew.into_iter().for_each(|one| _ = missing.remove(&one));
+    }
+    assert!(missing.is_empty(), "{missing:?}");
+}
+
+#[test]
+fn unusual_values_replace_defaults_only_and_contradict_nothing() {
+    let set = ["flow.batch=100", "cluster.detector=fixed", "checkpoint.timeout=400ms"];
+    let (scenario, usual) = (unusual("100%", &set), unusual("0%", &set));
+    for seed in 0..8 {
+        let (drawn, usual) = (scenario.drawn(seed), usual.drawn(seed));
+        assert_eq!(drawn.flow.batch, 100, "it is stated");
+        assert_eq!(drawn.cluster.heartbeat_timeout, usual.cluster.heartbeat_timeout);
+        let retained = if usual.checkpoint.retained == 2 { 2 } else { 3 };
+        assert_eq!(drawn.checkpoint.retained, retained, "an alternative states it, or none");
+        assert!(drawn.disk.sync < Span::millis(20), "no checkpoint would complete in time");
+        assert_ne!(drawn.flow.flush, usual.flow.flush);
+    }
+}
+
+#[test]
+fn a_scenario_built_in_rust_has_no_unusual_settings() {
+    let built = Scenario { origin: SourceText::default(), draws: Vec::new(), ..unusual("1%", &[]) };
+    let problem = built.check().unwrap_err().to_string();
+    assert!(problem.contains("write the scenario in TOML"), "{problem}");
+}
