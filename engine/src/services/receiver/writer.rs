@@ -118,7 +118,9 @@ impl<T> Writer<T> {
     /// Appends frames that need not be durable.
     pub(crate) fn note(&mut self, frames: EncodedFrames, cx: &mut Cx) {
         let EncodedFrames { mut bytes, values } = frames;
-        let (count, print) = seal(&mut bytes, self.bytes, Some(self.unsynced));
+        // The first frame after a sync vouches for all before it, but a sync may still fail.
+        let doubtful = self.unsynced + self.syncing.len() as u64;
+        let (count, print) = seal(&mut bytes, self.bytes, Some(doubtful));
         self.unsynced += count;
         let (len, size) = (bytes.len() as u64, bytes.len() as u64 + values);
         (self.bytes, self.size) = (self.bytes + len, self.size + size);
