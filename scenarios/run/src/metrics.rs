@@ -49,6 +49,8 @@ pub(crate) use load::Load;
 use recovery::Visible;
 pub(crate) use recovery::{Outages, Struck};
 
+/// Number of cuts that are kept before the newest complete one.
+const OLDER_CUTS: usize = 4;
 /// How often the lag is looked at.
 pub(crate) const SAMPLE: Span = Span::millis(100);
 /// An input that arrives in less time is a burst: nobody has to keep up with it.
@@ -86,8 +88,8 @@ pub(crate) struct Metrics {
     position: Vec<u64>,
     /// The positions that are durable at the broker, if they are kept there.
     kept: Vec<u64>,
-    /// The positions in the cuts of checkpoints that are not complete, and in the last complete
-    /// one.
+    /// The positions in the cuts of checkpoints that are not complete, and of the last complete
+    /// ones: a job goes back to an older one if the newest is unreadable.
     cuts: SortedMap<CheckpointId, Vec<u64>>,
     read: u64,
     hops: u64,
@@ -334,7 +336,10 @@ impl Metrics {
                 self.checkpoints.completed += 1;
                 (self.aborted, self.suspected) = Default::default();
                 self.checkpoints.savepoints += u64::from(kind.is_savepoint());
-                self.cuts.retain(|id, _| *id >= checkpoint);
+                let older = self.cuts.keys().filter(|id| **id < checkpoint).count();
+                let oldest = self.cuts.keys().nth(older.saturating_sub(OLDER_CUTS));
+                let oldest = oldest.copied().unwrap_or(checkpoint);
+                self.cuts.retain(|id, _| *id >= oldest);
                 self.checkpoints.last_bytes = bytes;
                 if let Some(completed) = protocols.checkpoints.get(checkpoint) {
                     self.checkpoint_time.add(now.since(completed.triggered).as_nanos());

@@ -222,3 +222,13 @@ fn copies_of_tasks_count_for_the_load_of_their_worker() {
     "#);
     assert_eq!(outcome.verdict, Verdict::Holds);
 }
+
+/// Faults destroyed the newest savepoint, and the job went back to the checkpoint before it. The
+/// checkers had not kept that one and reported duplicates. Now the run is out of budget.
+#[test]
+fn a_job_goes_back_from_an_unreadable_savepoint() {
+    let scenario = Arc::new(catalog::load("replicated", &[] as &[&str]).expect("in the catalog"));
+    let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 30_245).expect("a run");
+    let outcome = setup.run();
+    assert!(outcome.violations().is_empty() && outcome.verdict != Verdict::Holds, "{outcome:#?}");
+}

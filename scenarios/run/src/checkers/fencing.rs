@@ -34,6 +34,8 @@ pub(crate) struct Fencing {
     /// Number of brokers.
     brokers: u16,
     granted: Option<Generation>,
+    /// The coordinator that began to lead last.
+    leader: Option<NodeId>,
     /// The first restore of the newest generation that has any.
     running: Option<Witness>,
     running_generation: Generation,
@@ -63,6 +65,7 @@ impl Checker for Fencing {
             fences,
             brokers: cluster.brokers,
             granted: None,
+            leader: None,
             running: None,
             running_generation,
         }
@@ -71,6 +74,7 @@ impl Checker for Fencing {
     fn observed(&mut self, seen: &mut Seen<'_>) {
         match seen.what {
             Observation::Granted { generation, .. } => self.granted(generation, seen),
+            Observation::Leads { .. } => self.leader = Some(seen.node),
             Observation::Fenced { resource, node, generation } => {
                 self.fenced(resource, node, generation, seen.at);
             }
@@ -139,7 +143,10 @@ impl Fencing {
             resource == Resource::Store || resource == Resource::Broker && self.brokers > 1;
         let untold =
             is_one && self.fences.iter().find(told).is_none_or(|fence| fence.2 <= generation);
-        if generation < self.running_generation && !untold {
+        // Nor does a leader that has not noticed its successor: it can complete nothing.
+        let deposed = resource == Resource::Checkpoints
+            && self.leader.is_some_and(|leader| leader != seen.node);
+        if generation < self.running_generation && !untold && !deposed {
             let newer = self.running_generation;
             let what = Finding::AcceptedOld { resource, task, generation, newer };
             seen.report(self.dataflow.subject(task), what, self.running);

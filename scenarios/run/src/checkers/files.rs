@@ -122,9 +122,11 @@ impl Checker for Files {
             0 => 0,
             files => self.missing.max(files),
         };
-        // What replaces a replica may be damaged by a later fault, and has to be reported again.
+        // What replaces a replica may be damaged by a later fault, and has to be reported again. So
+        // has what a coordinator knew that was struck: the next one may not be elected yet.
         self.flawed.retain(|(_, checkpoint, task, seen)| {
-            is_short(*checkpoint, *task) && seen.at >= look.stores_calm_since
+            let calm = look.stores_calm_since.max(look.calm_since(seen.node));
+            is_short(*checkpoint, *task) && seen.at >= calm
         });
         for &(store, checkpoint, task, seen) in &self.flawed {
             let waited = look.now.since(seen.at.max(self.granted).max(look.quorum_since));

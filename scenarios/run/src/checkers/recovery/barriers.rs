@@ -165,7 +165,7 @@ impl Barriers {
         self.history.covered(checkpoint);
         self.expiry.completed(checkpoint);
         self.settle_expired();
-        self.retained.keep(checkpoint, &self.lineage, &self.oracle);
+        self.retained.keep((checkpoint, kind), &self.lineage, &self.oracle);
         self.snapshots.keep((checkpoint, kind), &self.lineage, &self.oracle);
     }
 
@@ -551,6 +551,6 @@ impl Mechanism for Barriers {
     fn inherit(&mut self, savepoint: CheckpointId, known: &CheckerSnapshot) {
         known.restore(&mut self.lineage, &mut self.oracle);
         self.restores.inherit(savepoint);
-        self.retained.keep(savepoint, &self.lineage, &self.oracle);
+        self.retained.keep((savepoint, CheckpointKind::Savepoint), &self.lineage, &self.oracle);
     }
 }

@@ -10,12 +10,14 @@
 use std::collections::VecDeque;
 
 use stormglass_engine::api::topology::{ComponentKind, Delivery};
+use stormglass_engine::model::checkpoint::CheckpointKind;
 use stormglass_engine::model::ids::CheckpointId;
 
 use super::lineage::Lineage;
 use super::oracle::Oracle;
 use crate::checkers::checker::Conditions;
 use crate::outcome::Why;
+use crate::scenario::Operation;
 
 /// The checkers' state at the newest completed checkpoints. Clones share what has not changed
 /// since.
@@ -25,10 +27,14 @@ pub(crate) struct Retained {
     pub(crate) destroys: bool,
     /// Whether there is a sink that shows again what is written again.
     repeats: bool,
-    kept: VecDeque<(CheckpointId, Box<(Lineage, Oracle)>)>,
+    /// Whether savepoints are taken. The checkpoint before one is retained beside it.
+    savepoints: bool,
+    kept: VecDeque<Kept>,
     pub(crate) lost: bool,
     pub(crate) undecided: Option<Why>,
 }
+
+type Kept = (CheckpointId, CheckpointKind, Box<(Lineage, Oracle)>);
 
 impl Retained {
     /// Nothing completed yet. What is kept is only needed if faults destroy what is durable.
@@ -38,30 +44,40 @@ impl Retained {
             ComponentKind::Sink(delivery) => delivery != Delivery::Idempotent,
             _ => false,
         });
+        let mut operations = run.scenario.operations.iter();
         Retained {
             most: run.scenario.checkpoint.retained.into(),
             destroys: run.destroys,
             repeats,
+            savepoints: operations.any(|spec| spec.operation == Operation::Savepoint {}),
             kept: VecDeque::new(),
             lost: false,
             undecided: None,
         }
     }
 
-    /// A checkpoint completed.
-    pub(crate) fn keep(&mut self, checkpoint: CheckpointId, lineage: &Lineage, oracle: &Oracle) {
-        if self.destroys && self.most > 1 {
-            self.kept.push_back((checkpoint, Box::new((lineage.clone(), oracle.clone()))));
-            if self.kept.len() > self.most {
-                self.kept.pop_front();
-            }
+    /// A checkpoint completed. The newest one stays, and so does the latest that is no savepoint.
+    pub(crate) fn keep(
+        &mut self,
+        (checkpoint, kind): (CheckpointId, CheckpointKind),
+        lineage: &Lineage,
+        oracle: &Oracle,
+    ) {
+        if !self.destroys || self.most == 1 && !self.savepoints {
+            return;
+        }
+        self.kept.push_back((checkpoint, kind, Box::new((lineage.clone(), oracle.clone()))));
+        while self.kept.len() > self.most {
+            let base = self.kept.iter().rposition(|(_, kind, _)| !kind.is_savepoint());
+            let Some(oldest) = (0..self.kept.len() - 1).find(|at| Some(*at) != base) else { break };
+            self.kept.remove(oldest);
         }
     }
 
     /// The newest one is gone: the state at the one before it, if there is one.
     pub(crate) fn before(&mut self, gone: CheckpointId) -> Option<Box<(Lineage, Oracle)>> {
-        self.kept.retain(|(checkpoint, _)| *checkpoint != gone);
-        let (before, state) = self.kept.back()?;
+        self.kept.retain(|(checkpoint, ..)| *checkpoint != gone);
+        let (before, _, state) = self.kept.back()?;
         let state = state.clone();
         if self.repeats {
             self.undecided = Some(Why::CheckpointDestroyed { gone, restored: *before });
