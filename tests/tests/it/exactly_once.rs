@@ -111,6 +111,7 @@ const REACHED_AT: &[(&str, u64)] = &[
     ("increment-after-failure", 5),
     ("input-unnoticed", 15),
     ("late-answer-taken", 3),
+    ("local-load-ignored", 3),
     ("local-path-shared", 2),
     ("newest-record-compacted", 2),
     ("newest-transaction-recovered", 3),
