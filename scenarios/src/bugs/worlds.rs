@@ -29,8 +29,17 @@ const CORE: [&str; 8] = [
     "swarm-state",
 ];
 
-/// Number of faults from which a written plan counts as a storm.
-const STORM: usize = 5;
+/// Written faults on the same, at steps of protocols that random faults seldom hit.
+const STORMS: [&str; 8] = [
+    "checkpoint-storm",
+    "consensus",
+    "coordinator-storm",
+    "elastic",
+    "queries",
+    "replicated",
+    "stateful-bolts",
+    "storm",
+];
 
 /// Where worlds come from.
 #[derive(
@@ -105,11 +114,11 @@ impl Worlds {
 
 /// Number of seeds that a scenario gets in a round of about 300.
 fn weight(scenario: &Scenario) -> u32 {
-    match scenario.chaos.is_empty() {
-        false if CORE.contains(&scenario.name.as_str()) => 18,
-        false => 7,
-        true if scenario.faults.len() >= STORM => 3,
-        true => 1,
+    match scenario.name.as_str() {
+        name if CORE.contains(&name) => 20,
+        _ if !scenario.chaos.is_empty() => 6,
+        name if STORMS.contains(&name) => 4,
+        _ => 1,
     }
 }
 

@@ -98,8 +98,8 @@ fn faults_change_when_things_are_published_and_not_what() {
 const REACHED_AT: &[(&str, u64)] = &[
     ("abandoned-upload-kept", 2),
     ("acker-without-ticks", 16),
-    ("broken-job-adopted", 45),
-    ("credits-held-back", 3),
+    ("broken-job-adopted", 50),
+    ("credits-held-back", 1),
     ("damaged-frame-skipped", 2),
     ("damaged-replica-counts", 6),
     ("deleted-timer-kept", 2),
@@ -132,7 +132,6 @@ const REACHED_AT: &[(&str, u64)] = &[
     ("rollback-acks-inputs", 3),
     ("rot-overlooked", 16),
     ("savepoints-not-mended", 16),
-    ("silent-from-start", 2),
     ("sink-window-ignored", 1),
     ("store-memory-leak", 2),
     ("timer-too-late", 2),

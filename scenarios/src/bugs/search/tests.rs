@@ -50,8 +50,8 @@ fn worlds_are_of_the_general_catalog_and_most_of_them_of_generators() {
     assert!(names.len() <= 300, "300 seeds have every scenario: {}", names.len());
     let generated = (0..names.len() as u64).filter(|n| !worlds.scenario(*n).chaos.is_empty());
     assert!(generated.count() * 4 > names.len() * 3);
-    for third in names.chunks(names.len().div_ceil(3)) {
-        assert_eq!(third.iter().filter(|name| **name == "swarm").count(), 6, "evenly spread");
+    for half in names.chunks(names.len().div_ceil(2)) {
+        assert_eq!(half.iter().filter(|name| **name == "swarm").count(), 10, "evenly spread");
     }
     let aimed = Worlds::of(Source::Aimed).unwrap();
     assert_eq!(aimed.names().collect::<Vec<_>>(), ["aimed"]);
