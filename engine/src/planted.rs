@@ -200,6 +200,8 @@ names! {
     PreCommitsCompacted = "pre-commits-compacted",
     /// A store acknowledges a file before its name is durable (braft#254).
     FileNameNotSynced = "file-name-not-synced",
+    /// A store that loses the next store of a pipeline reports the file as durable there, too.
+    PipelineFailureHidden = "pipeline-failure-hidden",
     /// A store does not release the memory of writes that were given up (HDFS-16633).
     StoreMemoryLeak = "store-memory-leak",
     /// A supervisor gives a slot up if the port is still in use when it starts a worker there

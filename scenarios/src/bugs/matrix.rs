@@ -390,6 +390,9 @@ pub(super) const ROWS: &[Bug] = &[
     bug!("file-name-not-synced" FileNameNotSynced, "braft#254":
         "a store acknowledges a file before its name is durable"
         in "replicated" with &["disk.sync=50ms"], breaks DurableFiles),
+    bug!("pipeline-failure-hidden" PipelineFailureHidden, "HDFS's write pipeline":
+        "a store that loses the next store of a pipeline reports the file as durable there, too"
+        in "replicated" with &["disk.sync=50ms"], breaks DurableFiles),
     bug!("store-memory-leak" StoreMemoryLeak, "HDFS-16633":
         "a store does not release the memory of abandoned writes"
         in "replicated" breaks MemoryReleased),

@@ -264,7 +264,10 @@ impl Store {
     pub(crate) fn peer_lost(&mut self, at: u16, conn: ConnId, cx: &mut Cx) {
         // What is durable behind needs the connection no more.
         for name in self.names(|f| f.onward == Some((at, conn)) && f.behind.is_none()) {
-            self.fail(name, Replicas::one(at), cx);
+            match cx.bug(PlantedBug::PipelineFailureHidden) {
+                true => self.done_onward(name, true, Replicas::one(at), cx),
+                false => self.fail(name, Replicas::one(at), cx),
+            }
         }
         self.copies_lost(conn, cx);
     }
