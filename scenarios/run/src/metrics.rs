@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use stormglass_engine::api::topology::{Component, ComponentKind, Input, Topology};
 use stormglass_engine::api::window::LATE;
+use stormglass_engine::model::checkpoint::CheckpointKind;
 use stormglass_engine::model::ids::{
     CheckpointId, Child, ComponentId, Generation, Partition, Root, TaskId,
 };
@@ -18,6 +19,7 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::watch::Stamp;
 
+use crate::checkers::checker::Conditions;
 use crate::checkers::pending::{Obstacle, Still};
 use crate::follow::Protocols;
 use crate::input;
@@ -25,6 +27,7 @@ use crate::outcome::{
     CheckpointFacts, ComponentFacts, DetectionFacts, FlowFacts, IntervalFact, LeaderFacts,
     UsefulWork, Why,
 };
+use crate::retention::Retention;
 use crate::scenario::Scenario;
 use crate::units::Between;
 
@@ -49,8 +52,6 @@ pub(crate) use load::Load;
 use recovery::Visible;
 pub(crate) use recovery::{Outages, Struck};
 
-/// Number of cuts that are kept before the newest complete one.
-const OLDER_CUTS: usize = 4;
 /// How often the lag is looked at.
 pub(crate) const SAMPLE: Span = Span::millis(100);
 /// An input that arrives in less time is a burst: nobody has to keep up with it.
@@ -88,9 +89,9 @@ pub(crate) struct Metrics {
     position: Vec<u64>,
     /// The positions that are durable at the broker, if they are kept there.
     kept: Vec<u64>,
-    /// The positions in the cuts of checkpoints that are not complete, and of the last complete
-    /// ones: a job goes back to an older one if the newest is unreadable.
+    /// The positions in checkpoints that are not complete, and in those that are retained.
     cuts: SortedMap<CheckpointId, Vec<u64>>,
+    retained: Retention<Vec<u64>>,
     read: u64,
     hops: u64,
     /// When the last record arrives.
@@ -119,7 +120,8 @@ pub(crate) struct Metrics {
 }
 
 impl Metrics {
-    pub(crate) fn new(topology: Arc<Topology>, log: InputLog, storm: Between<Instant>) -> Self {
+    pub(crate) fn new(run: &Conditions, storm: Between<Instant>) -> Self {
+        let (topology, log) = (Arc::clone(&run.dataflow.topology), run.log.clone());
         let is_spout = |of: &Component| matches!(of.kind, ComponentKind::Spout(_));
         let (mut places, mut begin) = (vec![0], Vec::new());
         for component in topology.components() {
@@ -147,6 +149,7 @@ impl Metrics {
             kept: begin.clone(),
             begin,
             cuts: SortedMap::new(),
+            retained: Retention::new(run.scenario.checkpoint.retained),
             read: 0,
             hops: 0,
             input_ends: Instant::ZERO + input::duration(&log),
@@ -323,7 +326,7 @@ impl Metrics {
             Observation::Granted { restore, .. } => {
                 self.checkpoints.restored += u64::from(restore.is_some());
                 self.lag = None;
-                match restore.and_then(|checkpoint| self.cuts.get(&checkpoint)) {
+                match restore.and_then(|checkpoint| self.retained.get(checkpoint)) {
                     Some(positions) => self.position.clone_from(positions),
                     None => self.position.clone_from(&self.kept),
                 }
@@ -336,15 +339,16 @@ impl Metrics {
                 self.checkpoints.completed += 1;
                 (self.aborted, self.suspected) = Default::default();
                 self.checkpoints.savepoints += u64::from(kind.is_savepoint());
-                let older = self.cuts.keys().filter(|id| **id < checkpoint).count();
-                let oldest = self.cuts.keys().nth(older.saturating_sub(OLDER_CUTS));
-                let oldest = oldest.copied().unwrap_or(checkpoint);
-                self.cuts.retain(|id, _| *id >= oldest);
+                if let Some(positions) = self.cuts.remove(&checkpoint) {
+                    self.retained.push(checkpoint, kind, positions);
+                }
+                self.cuts.retain(|id, _| *id > checkpoint);
                 self.checkpoints.last_bytes = bytes;
                 if let Some(completed) = protocols.checkpoints.get(checkpoint) {
                     self.checkpoint_time.add(now.since(completed.triggered).as_nanos());
                 }
             }
+            Observation::CheckpointUnreadable { checkpoint } => self.retained.remove(checkpoint),
             Observation::InFlight { bytes, .. } => self.checkpoints.in_flight_bytes += bytes,
             Observation::IntervalChanged { interval } => {
                 self.checkpoints.intervals.push(IntervalFact { at: now, interval });
@@ -379,7 +383,7 @@ impl Metrics {
         self.furthest.clone_from(&positions);
         self.position.clone_from(&positions);
         self.lag = None;
-        self.cuts.insert(savepoint, positions);
+        self.retained.push(savepoint, CheckpointKind::Savepoint, positions);
     }
 
     /// A fault strikes now.

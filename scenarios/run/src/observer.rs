@@ -144,7 +144,7 @@ impl RunObserver {
         let acking = !run.scenario.recovery.takes_checkpoints();
         let mut observer = RunObserver {
             checkers: Checkers::new(run),
-            metrics: Metrics::new(Arc::clone(topology), run.log.clone(), storm),
+            metrics: Metrics::new(run, storm),
             echoes: Echoes::default(),
             triggers: Vec::new(),
             count: 0,

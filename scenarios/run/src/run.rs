@@ -310,7 +310,7 @@ impl Run {
             observer.start_recording(setup.brief);
         }
         if *retain {
-            observer.checkers.recovery.keep_snapshots(usize::from(scenario.checkpoint.retained));
+            observer.checkers.recovery.keep_snapshots(scenario.checkpoint.retained);
         }
         let origin = from.as_ref().map(|savepoint| {
             observer.checkers.recovery.inherit(savepoint.checkpoint(), &savepoint.known);

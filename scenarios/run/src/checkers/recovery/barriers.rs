@@ -544,7 +544,7 @@ impl Mechanism for Barriers {
         self.snapshots.at(of, self.unpublished())
     }
 
-    fn keep_snapshots(&mut self, most: usize) {
+    fn keep_snapshots(&mut self, most: u16) {
         self.snapshots.keep_most(most);
     }
 

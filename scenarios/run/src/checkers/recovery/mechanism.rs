@@ -95,7 +95,7 @@ pub(crate) trait Mechanism {
     }
     /// From now on, what is known up to each retained checkpoint is kept, of which there are at
     /// most so many.
-    fn keep_snapshots(&mut self, _most: usize) {}
+    fn keep_snapshots(&mut self, _most: u16) {}
     /// The run starts from a savepoint of another run.
     fn inherit(&mut self, _savepoint: CheckpointId, _known: &CheckerSnapshot) {}
 }

@@ -7,8 +7,6 @@
 //! ever, and say at the end that exactly-once could not be judged. Where all sinks are idempotent
 //! nothing is visible twice, and the run is judged like any other.
 
-use std::collections::VecDeque;
-
 use stormglass_engine::api::topology::{ComponentKind, Delivery};
 use stormglass_engine::model::checkpoint::CheckpointKind;
 use stormglass_engine::model::ids::CheckpointId;
@@ -17,24 +15,22 @@ use super::lineage::Lineage;
 use super::oracle::Oracle;
 use crate::checkers::checker::Conditions;
 use crate::outcome::Why;
+use crate::retention::Retention;
 use crate::scenario::Operation;
 
 /// The checkers' state at the newest completed checkpoints. Clones share what has not changed
 /// since.
 #[derive(Clone, Debug)]
 pub(crate) struct Retained {
-    most: usize,
     pub(crate) destroys: bool,
     /// Whether there is a sink that shows again what is written again.
     repeats: bool,
-    /// Whether savepoints are taken. The checkpoint before one is retained beside it.
-    savepoints: bool,
-    kept: VecDeque<Kept>,
+    /// Whether there can be more than one. The checkpoint before a savepoint is retained beside it.
+    several: bool,
+    kept: Retention<Box<(Lineage, Oracle)>>,
     pub(crate) lost: bool,
     pub(crate) undecided: Option<Why>,
 }
-
-type Kept = (CheckpointId, CheckpointKind, Box<(Lineage, Oracle)>);
 
 impl Retained {
     /// Nothing completed yet. What is kept is only needed if faults destroy what is durable.
@@ -45,42 +41,36 @@ impl Retained {
             _ => false,
         });
         let mut operations = run.scenario.operations.iter();
+        let most = run.scenario.checkpoint.retained;
         Retained {
-            most: run.scenario.checkpoint.retained.into(),
             destroys: run.destroys,
             repeats,
-            savepoints: operations.any(|spec| spec.operation == Operation::Savepoint {}),
-            kept: VecDeque::new(),
+            several: most > 1 || operations.any(|spec| spec.operation == Operation::Savepoint {}),
+            kept: Retention::new(most),
             lost: false,
             undecided: None,
         }
     }
 
-    /// A checkpoint completed. The newest one stays, and so does the latest that is no savepoint.
+    /// A checkpoint completed.
     pub(crate) fn keep(
         &mut self,
         (checkpoint, kind): (CheckpointId, CheckpointKind),
         lineage: &Lineage,
         oracle: &Oracle,
     ) {
-        if !self.destroys || self.most == 1 && !self.savepoints {
-            return;
-        }
-        self.kept.push_back((checkpoint, kind, Box::new((lineage.clone(), oracle.clone()))));
-        while self.kept.len() > self.most {
-            let base = self.kept.iter().rposition(|(_, kind, _)| !kind.is_savepoint());
-            let Some(oldest) = (0..self.kept.len() - 1).find(|at| Some(*at) != base) else { break };
-            self.kept.remove(oldest);
+        if self.destroys && self.several {
+            self.kept.push(checkpoint, kind, Box::new((lineage.clone(), oracle.clone())));
         }
     }
 
     /// The newest one is gone: the state at the one before it, if there is one.
     pub(crate) fn before(&mut self, gone: CheckpointId) -> Option<Box<(Lineage, Oracle)>> {
-        self.kept.retain(|(checkpoint, ..)| *checkpoint != gone);
-        let (before, _, state) = self.kept.back()?;
+        self.kept.remove(gone);
+        let (restored, state) = self.kept.newest()?;
         let state = state.clone();
         if self.repeats {
-            self.undecided = Some(Why::CheckpointDestroyed { gone, restored: *before });
+            self.undecided = Some(Why::CheckpointDestroyed { gone, restored });
         }
         Some(state)
     }

@@ -10,6 +10,7 @@ use stormglass_engine::model::ids::{CheckpointId, TaskId};
 use super::lineage::Lineage;
 use super::oracle::{Inherited, Oracle};
 use super::outputs::{Name, Output, Outputs};
+use crate::retention::Retention;
 
 /// What is known up to a savepoint or checkpoint.
 #[derive(Clone, Debug)]
@@ -38,16 +39,12 @@ impl CheckerSnapshot {
 /// What is known up to each of the checkpoints that the run retains, if somebody asks for it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Snapshots {
-    /// How many are kept; none if nobody asks.
-    most: usize,
-    /// Oldest first.
-    kept: Vec<Kept>,
+    /// None if nobody asks.
+    kept: Option<Retention<Kept>>,
 }
 
 #[derive(Clone, Debug)]
 struct Kept {
-    checkpoint: CheckpointId,
-    kind: CheckpointKind,
     snapshot: CheckerSnapshot,
     /// Outputs that it covers and nobody could read when the checkers looked last.
     open: Outputs,
@@ -63,31 +60,22 @@ pub(crate) enum Withheld {
 }
 
 impl Snapshots {
-    /// A checkpoint completed. Those are dropped that need not be retained: never the newest, and
-    /// never the latest that is no savepoint.
+    /// A checkpoint completed.
     pub(crate) fn keep(
         &mut self,
         (checkpoint, kind): (CheckpointId, CheckpointKind),
         lineage: &Lineage,
         oracle: &Oracle,
     ) {
-        if self.most == 0 {
-            return;
-        }
-        let snapshot = CheckerSnapshot::new(lineage, oracle);
-        let open = oracle.outputs.clone();
-        self.kept.push(Kept { checkpoint, kind, snapshot, open });
-        let base = self.kept.iter().rposition(|kept| !kept.kind.is_savepoint());
-        let surplus = self.kept.len() > self.most;
-        let oldest = (0..self.kept.len() - 1).find(|at| Some(*at) != base);
-        if let Some(oldest) = oldest.filter(|_| surplus) {
-            self.kept.remove(oldest);
+        if let Some(kept) = &mut self.kept {
+            let (snapshot, open) = (CheckerSnapshot::new(lineage, oracle), oracle.outputs.clone());
+            kept.push(checkpoint, kind, Kept { snapshot, open });
         }
     }
 
     /// Outputs that a checkpoint covers became visible.
     pub(crate) fn published(&mut self, name: Name, outputs: &[Output]) {
-        for kept in self.kept.iter_mut().filter(|kept| kept.checkpoint >= name.2) {
+        for kept in self.kept.iter_mut().flat_map(|kept| kept.since(name.2)) {
             // What is wrong with them is found by the checkers of this run.
             kept.snapshot.lineage.published(name.0, outputs);
             outputs.iter().for_each(|output| drop(kept.open.published(name, *output)));
@@ -96,12 +84,12 @@ impl Snapshots {
 
     /// A checkpoint is unreadable.
     pub(crate) fn gone(&mut self, checkpoint: CheckpointId) {
-        self.kept.retain(|kept| kept.checkpoint != checkpoint);
+        self.kept.iter_mut().for_each(|kept| kept.remove(checkpoint));
     }
 
     /// Sets the maximum number that is kept.
-    pub(super) fn keep_most(&mut self, most: usize) {
-        self.most = most.max(1);
+    pub(super) fn keep_most(&mut self, most: u16) {
+        self.kept = Some(Retention::new(most));
     }
 
     /// What is known up to a checkpoint; if it cannot be handed on, why. `unpublished` is a
@@ -111,7 +99,7 @@ impl Snapshots {
         checkpoint: CheckpointId,
         unpublished: Option<Name>,
     ) -> Result<CheckerSnapshot, Withheld> {
-        let kept = self.kept.iter().find(|kept| kept.checkpoint == checkpoint);
+        let kept = self.kept.as_ref().and_then(|kept| kept.get(checkpoint));
         let kept = kept.ok_or(Withheld::Unknown)?;
         let of_oracle = kept.open.pending().map(|(task, ..)| task);
         let unpublished = unpublished.filter(|(.., ends)| *ends <= checkpoint);
