@@ -336,7 +336,7 @@ fn every_finding_about_raft_has_its_sentence() {
         R::AppliedDifferently { entry, first: newer },
         R::CommittedWithoutQuorum { index, having: vec![leader], voters: 3 },
         R::DroppedBySnapshot { entry, last: Index(9) },
-        R::OtherMembership { voters: 3, expected: 2 },
+        R::OtherMembership { voters: 2, joint: true, expected: 2, expected_joint: false },
         R::OverlappingChange { index, pending: Index(3) },
         R::EarlyChange { index, term },
     ];

@@ -114,7 +114,8 @@ impl Checker for Raft {
     fn looked(&mut self, look: &Look<'_>, findings: &mut Findings) {
         for &(node, used) in &look.memberships {
             if let Some(newest) = self.membership(node).filter(|newest| *newest != used) {
-                let what = RaftFinding::OtherMembership { voters: used.0, expected: newest.0 };
+                let ((voters, joint), (expected, expected_joint)) = (used, newest);
+                let what = RaftFinding::OtherMembership { voters, joint, expected, expected_joint };
                 findings.report(Subject::COORDINATOR, what.of(node), []);
             }
         }

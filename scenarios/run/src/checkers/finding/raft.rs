@@ -104,9 +104,10 @@ findings! {
 
     [OneChange]
     /// A replica uses another membership than the newest one in its log.
-    OtherMembership { voters: u16, expected: u16 } = "other-membership":
-        "uses a membership of {voters:voter} that is not the newest one in its log, which has \
-        {expected:voter}",
+    OtherMembership { voters: u16, joint: bool, expected: u16, expected_joint: bool }
+        = "other-membership":
+        "uses a {joint:joint |}membership of {voters:voter}; the newest in its log is a \
+        {expected_joint:joint |}membership of {expected:voter}",
     /// A leader began a change of the membership before the one before it was committed.
     OverlappingChange { index: Index, pending: Index } = "overlapping-change":
         "changed the membership by entry {index} before the change by entry {pending} was \
