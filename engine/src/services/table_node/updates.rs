@@ -7,7 +7,8 @@
 //! has the replicas promise to heed no older ballot. A majority of them tells the last value that
 //! can have been chosen. If it is the expected one, the node proposes the new value, else the same
 //! again, so that what it has seen stays. When a majority has accepted the proposal, it is written
-//! to the row. A ballot that is refused is followed by a higher one.
+//! to the row. A ballot that is refused is followed by a higher one, after a random wait that
+//! doubles with each refusal: otherwise writers of one row keep refusing each other.
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::sync::Arc;
@@ -71,6 +72,8 @@ pub(super) struct ConditionalWrite {
     newest: Option<StoredCell>,
     /// A replica has promised to heed this ballot, which is newer.
     refused: Option<i64>,
+    /// Number of its ballots that were refused before.
+    refusals: u32,
     until: Instant,
 }
 
@@ -131,6 +134,7 @@ impl TableNode {
             votes: Replicas::default(),
             newest: None,
             refused: None,
+            refusals: 0,
             until: cx.now() + table.settings.timeout,
         };
         self.prepare(write, 0, table, cx);
@@ -236,10 +240,13 @@ impl TableNode {
     pub(super) fn vote_again(&mut self, table: &TableCluster, cx: &mut Cx) {
         let now = cx.now();
         self.conditional.retain(|_, of| of.until > now);
-        let refused = self.conditional.iter().filter_map(|(at, of)| Some((*at, of.refused?)));
+        let refused = self.conditional.iter().filter_map(|(at, of)| {
+            let than = of.refused?;
+            (cx.random().trailing_zeros() > of.refusals).then_some((*at, than))
+        });
         for (number, than) in refused.collect::<Vec<_>>() {
             if let Some(of) = self.conditional.remove(&number) {
-                self.prepare(of, than, table, cx);
+                self.prepare(ConditionalWrite { refusals: of.refusals + 1, ..of }, than, table, cx);
             }
         }
     }
