@@ -55,12 +55,13 @@ impl Scenario {
         settings: &[impl AsRef<str>],
     ) -> Result<Scenario, Problem> {
         let scenario = Scenario::of(SourceText::read(text, source_name, settings)?)?;
-        scenario.check()?;
+        scenario.check_values()?;
         scenario.check_draws()?;
         Ok(scenario)
     }
 
-    /// The same scenario with one key set, as [`Scenario::parse_with`] does.
+    /// The same scenario with one key set, as [`Scenario::parse_with`] does. It reads the text
+    /// again, so call it before you change fields.
     ///
     /// # Errors
     /// If the setting or what follows from it is a mistake, or if the scenario was built in Rust
@@ -79,6 +80,11 @@ impl Scenario {
     /// # Errors
     /// The first mistake.
     pub fn check(&self) -> Result<(), Problem> {
+        self.check_values()?;
+        self.check_unchanged()
+    }
+
+    fn check_values(&self) -> Result<(), Problem> {
         all(self).map_err(|wrong| self.origin.wrong(wrong))
     }
 }
@@ -108,10 +114,6 @@ fn all(scenario: &Scenario) -> Result<(), Wrong> {
     control::check(scenario)?;
     recovery::check(scenario)?;
     scenario.restart_strategy.as_ref().map_or(Ok(()), restart::check)?;
-    if scenario.unusual_settings.0 > 0 && scenario.origin.written().is_none() {
-        let message = "a scenario built in Rust does not say which settings are defaults";
-        return wrong("unusual-settings", message, "write the scenario in TOML");
-    }
     let storm = scenario.phases.storm;
     if storm.max > Share::percent(100) || storm.min >= storm.max {
         let message = "faults must stop after they start, and at 100% at the latest";

@@ -163,12 +163,12 @@ impl Setup {
                 format!("the plan is for `{}`, not for `{}`", plan.scenario, scenario.name);
             return Err(Problem::new("", message));
         }
+        scenario.check()?;
+        let mut scenario = scenario.drawn(plan.seed);
         // Somebody has to ask for what a plan requests.
-        let operations = match scenario.operations.is_empty() {
-            true => plan.stated_operations(),
-            false => scenario.operations.clone(),
-        };
-        let scenario = Scenario { operations, ..(**scenario).clone() };
+        if scenario.operations.is_empty() {
+            scenario.operations = plan.stated_operations();
+        }
         Setup::make(&scenario, registry, plan.seed, |scenario| {
             Ok((upstream::input(scenario, registry, plan.seed, loader, &[])?, plan))
         })?

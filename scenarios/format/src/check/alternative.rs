@@ -2,7 +2,7 @@
 
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
-use stormglass_sim::settings::TreeNode;
+use stormglass_sim::settings::{SettingsValue, TreeNode};
 
 use crate::problem::Problem;
 use crate::scenario::{Alternative, DrawSpec, Scenario};
@@ -66,8 +66,33 @@ impl Scenario {
         let settings = chosen.iter().flat_map(|alternative| alternative.settings.iter().cloned());
         let mut scenario = Scenario::of(self.origin.with_drawn(&over, settings.collect())?)?;
         scenario.draws.clear();
-        scenario.check()?;
+        scenario.check_values()?;
         Ok(scenario)
+    }
+
+    /// Seeds draw settings into the scenario's text: checks that the text still says all of it.
+    pub(super) fn check_unchanged(&self) -> Result<(), Problem> {
+        if !self.draws_settings() {
+            return Ok(());
+        }
+        if self.origin.written().is_none() {
+            let message = "`draw` and `unusual-settings` need a scenario that was read from a text";
+            return Err(Problem::new("", message).help("write the scenario in TOML"));
+        }
+        let written = Scenario::of(self.origin.clone())?;
+        if written == *self {
+            return Ok(());
+        }
+        let (written, changed) = (written.write(), self.write());
+        let mut keys = changed.entries().iter().chain(written.entries()).map(|entry| &entry.key);
+        // Seeds take their choices from the field.
+        let differs = |key: &&String| *key != "draw" && written.get(key) != changed.get(key);
+        let Some(key) = keys.find(differs) else { return Ok(()) };
+        let message = format!(
+            "`{key}` was changed in Rust, but each seed draws its settings into the scenario's text"
+        );
+        let help = "change it with `Scenario::set`, or change the result of `Scenario::drawn`";
+        Err(Problem::new(self.origin.source(), message).help(help))
     }
 
     /// Checks every combination of alternatives.

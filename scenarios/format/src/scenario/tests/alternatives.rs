@@ -106,3 +106,14 @@ fn a_scenario_built_in_rust_has_no_unusual_settings() {
     let problem = built.check().unwrap_err().to_string();
     assert!(problem.contains("write the scenario in TOML"), "{problem}");
 }
+
+#[test]
+fn a_change_in_rust_that_seeds_would_lose_is_an_error() {
+    let mut scenario = Scenario::parse(TEXT, "choices.toml").unwrap();
+    scenario.draws.pop();
+    assert_eq!(scenario.check(), Ok(()));
+    scenario.cluster.workers = 7;
+    let problem = scenario.check().unwrap_err().to_string();
+    assert!(problem.contains("`cluster` was changed in Rust"), "{problem}");
+    assert_eq!(scenario.set("cluster.workers=7").unwrap().drawn(0).cluster.workers, 7);
+}
