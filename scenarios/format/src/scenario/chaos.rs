@@ -82,7 +82,7 @@ stormglass_sim::choices! {
             every: Between<Span> = Between { min: Span::secs(1), max: Span::secs(3) },
         },
         /// Faults between a decision and its effect: a process is out at a moment of a checkpoint,
-        /// a recovery, an election or an operation, and soon after that another one fails. A
+        /// a recovery, an election or an operation, and often another one fails soon after that. A
         /// recovery or an election gets the crash that causes it.
         Handover "handover" {
             /// How often: a number or a range.
