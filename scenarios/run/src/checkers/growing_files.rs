@@ -72,7 +72,9 @@ impl Checker for GrowingFiles {
             }
             GrowingFileEvent::Recovered { end: found, .. } => {
                 known.end = found;
-                lost(found, end)
+                // A new temporary file replaces the last one, perhaps just before a crash.
+                let is_replaced = self.renames && found == complete;
+                lost(found, end).filter(|_| !is_replaced)
             }
             GrowingFileEvent::Located { task, to, .. } => {
                 let end = if self.renames { complete } else { end };
