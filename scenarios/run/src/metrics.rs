@@ -266,20 +266,18 @@ impl Metrics {
     fn became_visible(&mut self, now: Instant, task: TaskId, roots: &[Root]) {
         let ComponentId(component) = self.topology.component_of(task).id;
         self.published[usize::from(component)] += roots.len() as u64;
-        let mut slowest = None;
-        for root in roots {
-            let log = self.log.partitions.get(usize::from(root.partition().0));
-            let record = log.and_then(|log| log.records().get(root.offset() as usize));
-            let Some(record) = record else { continue };
-            let latency = now.since(record.arrival);
-            self.latency.add(latency.as_nanos());
-            slowest = slowest.max(Some(latency));
-            if let Some(recorder) = &mut self.recorder {
-                recorder.visible(now, latency);
-            }
+        // In a loop of their own, many of these old records are fetched from memory at once.
+        let mut arrivals = Vec::with_capacity(roots.len());
+        arrivals.extend(roots.iter().filter_map(|root| {
+            let log = self.log.partitions.get(usize::from(root.partition().0))?;
+            Some(log.records().get(root.offset() as usize)?.arrival)
+        }));
+        arrivals.iter().for_each(|at| self.latency.add(now.since(*at).as_nanos()));
+        if let Some(recorder) = &mut self.recorder {
+            arrivals.iter().for_each(|at| recorder.visible(now, now.since(*at)));
         }
-        if let Some(latency) = slowest {
-            self.visible.output(now, latency, now < self.calm_until);
+        if let Some(first) = arrivals.into_iter().min() {
+            self.visible.output(now, now.since(first), now < self.calm_until);
         }
     }
 
@@ -412,10 +410,10 @@ impl Metrics {
         let component = self.topology.component_of(task);
         let index = task.0 - component.first_task.0;
         let places = self.places[usize::from(task.0)]..;
-        let partitions =
-            (0..).map(Partition).zip(self.log.partitions.iter()).zip(&self.position[places]);
+        let logs = self.log.partitions.iter().zip(&self.arrived);
+        let partitions = (0..).map(Partition).zip(logs).zip(&self.position[places]);
         let mine = partitions.filter(|((of, _), _)| component.reader_of(*of) == Some(index));
-        mine.map(|((_, log), next)| log.end_at(now).saturating_sub(*next)).sum()
+        mine.map(|((_, (log, known)), next)| log.end_after(*known, now).saturating_sub(*next)).sum()
     }
 
     /// Looks at the lag, every [`SAMPLE`], and at when the suspects died last.

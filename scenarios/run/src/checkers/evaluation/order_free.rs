@@ -446,7 +446,7 @@ impl BlockReplay<'_> {
     ) -> Result<(), (Root, ComponentError)> {
         let feeds = Feed::all(&dataflow.topology, self.component);
         if let Some(table) = &table {
-            table.prefetch(inbox.iter().map(|tuple| tuple.hash));
+            table.prefetch(inbox.len(), inbox.iter().map(|tuple| tuple.hash));
         }
         // With event time, timers may be due between any two.
         for run in inbox.chunk_by(|a, b| a.input == b.input && met.is_none()) {

@@ -207,8 +207,8 @@ impl Table {
     /// Reads the rows of the keys with these hashes into the processor's cache. It waits for all of
     /// them at once, where executing one tuple after the other would wait for each.
     #[inline(never)]
-    pub(crate) fn prefetch(&self, hashes: impl Iterator<Item = i32>) {
-        self.rows.prefetch(hashes);
+    pub(crate) fn prefetch(&self, searches: usize, hashes: impl Iterator<Item = i32>) {
+        self.rows.prefetch(searches, hashes);
     }
 
     /// Looks up the key with this hash. What is found is valid until a row is changed.

@@ -37,6 +37,13 @@ fn mixed(hash: i32) -> usize {
     (u64::from(hash as u32).wrapping_mul(0xd6e8_feb8_6659_fd93) >> 32) as usize
 }
 
+/// Reads each line of the processor's cache that a list lies in.
+#[inline(always)]
+fn touch<T>(all: &[T], read: impl Fn(&T) -> bool) {
+    let lines = all.iter().step_by(64 / size_of::<T>());
+    std::hint::black_box(lines.fold(false, |sum, one| sum ^ read(one)));
+}
+
 impl Rows {
     /// Number of rows.
     pub(super) fn len(&self) -> usize {
@@ -84,10 +91,16 @@ impl Rows {
         }
     }
 
-    /// Reads the first row that a search for each of these hashes would meet.
+    /// Reads the first row that a search for each of these hashes would meet. If they are many for
+    /// the table it reads all of it: memory delivers faster in order.
     #[inline(always)]
-    pub(super) fn prefetch(&self, hashes: impl Iterator<Item = i32>) {
+    pub(super) fn prefetch(&self, searches: usize, hashes: impl Iterator<Item = i32>) {
         let Some(mask) = self.slots.len().checked_sub(1) else { return };
+        if self.values.len() <= 8 * searches {
+            touch(&self.slots, |slot| *slot == NOWHERE);
+            touch(&self.heads, |head| head.key == 0);
+            return touch(&self.values, |value| matches!(value, Value::Null));
+        }
         let mut nulls = false;
         for hash in hashes {
             let at = (self.slots[mixed(hash) & mask] as usize & mask).saturating_sub(1);

@@ -54,14 +54,23 @@ impl Scratch {
         self.arenas.iter_mut().for_each(Vec::clear);
     }
 
+    /// The lanes that lead to the tasks of a component, each with its sender.
+    fn lanes_to(
+        &self,
+        dataflow: &Dataflow,
+        to: &Component,
+    ) -> impl Iterator<Item = (TaskId, &Lane)> + Clone {
+        let lanes_from = (0..).map(TaskId).zip(&dataflow.parts[usize::from(to.id.0)].lanes_from);
+        lanes_from.filter(|(_, first)| **first != NONE).flat_map(move |(from, first)| {
+            let lanes = &self.lanes[*first as usize..][..usize::from(to.parallelism)];
+            lanes.iter().map(move |lane| (from, lane))
+        })
+    }
+
     /// What spouts sent to a component in this epoch, the last one first.
     fn add_from_spouts(&self, dataflow: &Dataflow, to: &Component, out: &mut Vec<Waiting>) {
-        let lanes_from = &dataflow.parts[usize::from(to.id.0)].lanes_from;
-        for (from, first) in (0..).map(TaskId).zip(lanes_from).filter(|(_, at)| **at != NONE) {
-            if !dataflow.topology.component_of(from).inputs.is_empty() {
-                continue;
-            }
-            for lane in &self.lanes[*first as usize..][..usize::from(to.parallelism)] {
+        for (from, lane) in self.lanes_to(dataflow, to) {
+            if dataflow.topology.component_of(from).inputs.is_empty() {
                 out.extend(lane.sent[lane.refilled..].iter().rev().filter_map(Sent::waiting));
             }
         }
@@ -134,6 +143,10 @@ impl Oracle {
         let rested = self.carried.is_empty() && history.rested(checkpoint);
         let is_bolt = |component: &Component| matches!(component.kind, ComponentKind::Bolt(_));
         for component in dataflow.topology.in_order().filter(|of| !rested || !is_bolt(of)) {
+            if let Some(table) = &self.tables[usize::from(component.id.0)] {
+                let lanes = scratch.lanes_to(&dataflow, component).map(|(_, lane)| &lane.sent);
+                table.prefetch(lanes.clone().map(Vec::len).sum(), lanes.flatten().map(Sent::hash));
+            }
             for (index, task) in (0..).zip(component.tasks()) {
                 let Some(of_task) = history.task(task) else { continue };
                 let Some(mark) = of_task.mark(checkpoint) else { continue };
@@ -362,11 +375,6 @@ impl EpochReplay<'_> {
         (bolt, mut twin): (&mut dyn Bolt, Option<&mut Twin>),
     ) -> Judged<()> {
         let feeds = Feed::all(&self.dataflow.topology, self.component);
-        if let Some(table) = &table {
-            for (_, lane) in self.channels() {
-                table.prefetch(out.emitter.lanes[lane].sent.iter().map(Sent::hash));
-            }
-        }
         let mut from = self.of_task.entries.start();
         // From one look at the state to the next, then to the cut.
         for look in self.of_task.looks(self.mark.entries).map(Some).chain([None]) {
