@@ -392,7 +392,7 @@ pub(super) const ROWS: &[Bug] = &[
         in "replicated" with &["disk.sync=50ms"], breaks DurableFiles),
     bug!("pipeline-failure-hidden" PipelineFailureHidden, "HDFS's write pipeline":
         "a store that loses the next store of a pipeline reports the file as durable there, too"
-        in "replicated" with &["disk.sync=50ms"], breaks DurableFiles),
+        in "replicated" breaks DurableFiles),
     bug!("store-memory-leak" StoreMemoryLeak, "HDFS-16633":
         "a store does not release the memory of abandoned writes"
         in "replicated" breaks MemoryReleased),

@@ -119,6 +119,7 @@ const REACHED_AT: &[(&str, u64)] = &[
     ("pattern-by-arrival", 3),
     ("pattern-outlives-its-time", 3),
     ("pending-base-deleted", 22),
+    ("pipeline-failure-hidden", 3),
     ("pre-commits-compacted", 3),
     ("prepared-committed-at-start", 2),
     ("raft-commit-by-counting", 7),
@@ -172,6 +173,15 @@ fn assert_replays(bug: &bugs::Bug, seed: u64, by: &str) {
     let again = read.setup(&Registry::default(), &catalog::file).unwrap().run();
     assert_eq!(again.digest.to_string(), case.digest, "{}", bug.name);
     assert_eq!(again.violations()[0].invariant().name(), by, "{}", bug.name);
+}
+
+#[test]
+fn a_plan_keeps_its_operations_in_a_scenario_that_draws_settings() {
+    let asks = scenario("word-count", &["operation=[{ at = '50%', savepoint = {} }]"]);
+    let draws = scenario("word-count", &["unusual-settings=20%"]);
+    let plan = setup(&asks, 0).plan;
+    let again = Setup::with_plan(&draws, &Registry::default(), &catalog::file, plan).unwrap();
+    assert_eq!(again.scenario.operations.len(), 1);
 }
 
 /// A fault as a scenario's TOML states it.
