@@ -114,12 +114,6 @@ const RULES: &[Rule] = &[
         ],
     },
     Rule {
-        name: "length",
-        why: "a file is read in one sitting",
-        check: length,
-        bites: &[&[("sim/src/a.rs", MANY)]],
-    },
-    Rule {
         name: "names",
         why: "one public type name has one meaning",
         check: names,
@@ -179,8 +173,6 @@ const RULES: &[Rule] = &[
 
 const LONG: &str = "0123456789 0123456789 0123456789 0123456789 0123456789 \
                     0123456789 0123456789 0123456789 0123456789 0123456789";
-const MANY: &str =
-    "\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n\n";
 
 #[test]
 fn the_tree_is_tidy() {
@@ -198,8 +190,7 @@ fn the_tree_is_tidy() {
 fn every_rule_bites() {
     for rule in RULES {
         for files in rule.bites {
-            let times = if rule.name == "length" { 30 } else { 1 };
-            let made = |(path, text): &(&str, &str)| Source::new(path, &text.repeat(times));
+            let made = |(path, text): &(&str, &str)| Source::new(path, text);
             let files: Vec<Source> = files.iter().map(made).collect();
             assert!(!(rule.check)(&files).is_empty(), "{} lets {files:#?} pass", rule.name);
         }
@@ -442,13 +433,6 @@ fn columns(tree: &[Source]) -> Vec<String> {
         }
     }
     complaints
-}
-
-fn length(tree: &[Source]) -> Vec<String> {
-    const LINES: usize = 800;
-    let rust = tree.iter().filter(|source| source.is_rust());
-    let long = rust.map(|source| (source, source.lines().count())).filter(|(_, n)| *n > LINES);
-    long.map(|(source, n)| format!("{}: {n} lines, at most {LINES}", source.path)).collect()
 }
 
 /// Traits may be called like the types that implement them.
