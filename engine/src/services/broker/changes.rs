@@ -105,7 +105,7 @@ impl Changes {
                 });
             }
         });
-        debug_assert_eq!(created, Ok(()));
+        assert_eq!(created, Ok(()));
         let durable = KeptValue::new("broker/commits", "broker/commits.new");
         Changes { plan, database, tables, durable, timer: None, told: false }
     }

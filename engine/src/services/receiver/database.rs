@@ -111,7 +111,7 @@ impl SinkDatabase {
                 }
             }
         });
-        debug_assert_eq!(created, Ok(()));
+        assert_eq!(created, Ok(()));
         Box::new(SinkDatabase {
             topology,
             database,
@@ -147,7 +147,7 @@ impl SinkDatabase {
                 Some(_) => statement.upsert(table, columns),
                 None => statement.insert(table, columns),
             });
-            debug_assert!(written.is_ok(), "{written:?}: nobody else writes these rows");
+            assert!(written.is_ok(), "{written:?}: nobody else writes these rows");
         }
     }
 
@@ -165,7 +165,7 @@ impl SinkDatabase {
     pub(crate) fn prepare(&mut self, id: TransactionId) -> Frame {
         if let Some((by, is_prepared)) = self.open.get_mut(&id) {
             let prepared = self.database.prepare(*by, &name_of(id));
-            debug_assert_eq!(prepared, Ok(()));
+            assert_eq!(prepared, Ok(()));
             *is_prepared = true;
         }
         self.inserted(id)
@@ -190,7 +190,7 @@ impl SinkDatabase {
         match self.open.remove(&id) {
             Some((_, true)) => {
                 let ended = self.database.decide(&name_of(id), commits);
-                debug_assert_eq!(ended, Ok(()));
+                assert_eq!(ended, Ok(()));
             }
             Some((by, false)) => self.database.roll_back(by),
             None => {}
@@ -217,7 +217,7 @@ impl SinkDatabase {
         let by = self.database.begin();
         self.write(by, &rows);
         let committed = self.database.commit(by);
-        debug_assert_eq!(committed, Ok(()));
+        assert_eq!(committed, Ok(()));
         self.database.forget_changes();
     }
 
