@@ -157,6 +157,11 @@ impl KeyedState {
         self.rows.len() as u64
     }
 
+    /// All keys and rows, in any order.
+    pub(crate) fn values(&self) -> impl Iterator<Item = &[Value]> {
+        self.rows.entries().flat_map(|(_, key, row)| [key, row])
+    }
+
     /// The row of any key of this task; none if it has none.
     pub fn row(&self, key: &[Value]) -> Option<&[Value]> {
         Some(self.rows.row(self.rows.find(java::deep_hash_code(key.iter()), key)?))

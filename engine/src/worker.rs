@@ -35,6 +35,7 @@ mod frames;
 mod held;
 pub(crate) mod inputs;
 pub(crate) mod links;
+mod meter;
 pub(crate) mod outbox;
 pub(crate) mod parts;
 mod queries;
@@ -148,6 +149,20 @@ impl Worker {
             let free = job.tasks.iter().filter(move |task| task.is_free(recovery));
             free.map(|task| (task.body.id, job.deployment.assignment.lane_of(task.body.id)))
         })
+    }
+
+    /// Estimated bytes of real memory for the state of its tasks. Reads all of that state.
+    pub fn state_footprint(&self) -> u64 {
+        let tasks = self.job.iter().flat_map(|job| &job.tasks);
+        let bytes = tasks.map(|task| match &task.body.role {
+            Role::Bolt(bolt) => {
+                let keyed = bolt.states.keyed.iter().flat_map(|state| state.values());
+                let operator = bolt.states.operator.iter().map(|state| state.values());
+                keyed.chain(operator).map(meter::footprint).sum()
+            }
+            Role::Source(_) | Role::Sink(_) => 0,
+        });
+        bytes.sum()
     }
 
     /// With acking: for each source task, the number of trees that its acker remembers.

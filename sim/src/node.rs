@@ -437,6 +437,15 @@ pub trait Context<P: Protocol> {
     /// host but a test world grants all.
     fn reserve(&mut self, site: P::Site, part: u32, bytes: u64) -> bool;
 
+    /// Counts work that a part of the process (a task, a connection) does within this handler
+    /// toward the limits of the run. Takes no virtual time.
+    ///
+    /// # Panics
+    /// If the work exceeds a limit, see [`World::limit_work`](crate::world::World::limit_work).
+    fn charge(&mut self, part: u32, work: Work) {
+        let _ = (part, work);
+    }
+
     /// Starts a process on the same machine from a pristine image. Its exit will be an event.
     /// False, and nothing happens, if the port is taken.
     fn launch(&mut self, port: u16, image: P::Image) -> bool;
@@ -472,6 +481,15 @@ pub trait Context<P: Protocol> {
     fn bugs_are_watched(&self) -> bool {
         false
     }
+}
+
+/// Work of the real machine that runs the simulation.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Work {
+    /// Number of events, or of steps that cost about as much.
+    pub events: u64,
+    /// Bytes of memory that were allocated.
+    pub bytes: u64,
 }
 
 impl NodeId {

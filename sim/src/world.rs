@@ -28,12 +28,15 @@ use crate::trace::{self, Trace, TraceMark};
 use crate::watch::Watcher;
 use context::Handler;
 use kernel::{Envelope, Kernel};
+pub use limits::Exceeded;
+use limits::WorkMeter;
 use planted::{PlantedBugs, RareEvents};
 
 mod context;
 mod datagrams;
 mod inject;
 mod kernel;
+mod limits;
 mod planted;
 #[cfg(test)]
 mod tests;
@@ -100,6 +103,7 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
             memory: 0,
             probes: vec![0; ProbeOf::<P>::ALL.len()],
             still: (Instant::ZERO, 0),
+            meter: WorkMeter::UNLIMITED,
         };
         World { kernel, watcher, describing: false, described: None, past: None }
     }
@@ -180,6 +184,7 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
         if self.kernel.events == self.kernel.trace.next_mark {
             self.kernel.trace.mark(self.kernel.events);
             self.kernel.see_time_move();
+            self.kernel.enforce_limits(None);
         }
         step
     }

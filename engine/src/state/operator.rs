@@ -38,6 +38,11 @@ impl OperatorState {
         self.row.get(usize::from(slot)).filter(|value| !matches!(value, Value::Null))
     }
 
+    /// The contents of all cells.
+    pub(crate) fn values(&self) -> &[Value] {
+        &self.row
+    }
+
     /// Hands out what is in a cell, to be changed in place.
     ///
     /// # Panics

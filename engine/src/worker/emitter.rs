@@ -8,6 +8,7 @@ use stormglass_sim::time::Instant;
 
 use super::held::HeldTuple;
 use super::links::Env;
+use super::meter::outer_size;
 use super::outbox::Outbox;
 use super::table;
 use crate::api::cell::{Cell, CellKind, Ttl};
@@ -191,6 +192,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
     /// read again.
     #[cold]
     fn step_unfollowed(&mut self, stream: StreamId) -> Child {
+        self.charge();
         let Execution { root, parent, unfollowed: (streams, number), .. } = &mut self.input;
         *streams |= 1 << stream.0.min(15);
         *number += 1;
@@ -213,6 +215,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
 
     /// Takes the next timer that event time has reached: its key becomes the current one.
     pub(crate) fn next_timer(&mut self, now: i64) -> Option<(i64, Key)> {
+        self.count_timer();
         let too_late = self.env.cx.bug(PlantedBug::TimerTooLate);
         let until = if too_late { now - 1 } else { now };
         let timer = self.keyed.as_mut()?.next_timer(TimeDomain::Event, until);
@@ -227,6 +230,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
 
     /// Takes the next timer that the clock of the machine has reached, likewise.
     pub(crate) fn next_processing_timer(&mut self) -> Option<(i64, Key)> {
+        self.count_timer();
         let now = self.stamp() / 1_000_000;
         let timer = self.keyed.as_mut()?.next_timer(TimeDomain::Processing, now);
         self.input.broadcast = timer.is_none();
@@ -306,9 +310,46 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
 
     #[inline]
     fn next_child(&mut self) -> Child {
+        self.charge();
         let (next, step) = self.input.next;
         self.input.next.0 = next + step;
         self.input.parent.step(next)
+    }
+
+    #[inline(always)]
+    fn charge(&mut self) {
+        self.outbox.meter.charge(self.task, self.env.cx);
+    }
+
+    fn count_timer(&mut self) {
+        self.outbox.meter.count_timer();
+        self.charge();
+    }
+
+    #[inline(never)]
+    fn count_growth(&mut self, before: u64, after: u64) {
+        self.outbox.meter.count_growth(before, after);
+        self.charge();
+    }
+
+    fn update_cell(&mut self, cell: &Cell, change: &mut dyn FnMut(&mut Value)) {
+        let component = &self.component.name;
+        if cell.kind.is_keyed() {
+            return match self.state() {
+                Some(keyed) => keyed.update(cell.slot, change),
+                None => self.no_keyed_state(cell.name),
+            };
+        }
+        assert!(
+            cell.kind != CellKind::Broadcast || self.input.broadcast,
+            "component `{component}` writes broadcast state `{}` for a tuple that only one of its \
+             tasks gets: write it for tuples of an input grouped by all",
+            cell.name,
+        );
+        match &mut self.operator {
+            Some(operator) => operator.update(cell.slot, change),
+            None => panic!("component `{component}` has not declared state `{}`", cell.name),
+        }
     }
 
     /// A table, which has the name of a component. If there is none, `setting` makes one.
@@ -416,6 +457,9 @@ impl BoltContext for Emitter<'_, '_, '_> {
         if state.ttl.is_some() {
             expires(state.name, "write it by its own put");
         }
+        if value.plain_size().is_none() {
+            self.count_growth(self.get(state).map_or(0, outer_size), outer_size(&value));
+        }
         match self.state() {
             Some(keyed) => keyed.put(state.slot, value),
             None => self.no_keyed_state(state.name),
@@ -433,22 +477,14 @@ impl BoltContext for Emitter<'_, '_, '_> {
         }
     }
     fn update(&mut self, cell: &Cell, change: &mut dyn FnMut(&mut Value)) {
-        let component = &self.component.name;
-        if cell.kind.is_keyed() {
-            return match self.state() {
-                Some(keyed) => keyed.update(cell.slot, change),
-                None => self.no_keyed_state(cell.name),
-            };
-        }
-        assert!(
-            cell.kind != CellKind::Broadcast || self.input.broadcast,
-            "component `{component}` writes broadcast state `{}` for a tuple that only one of its \
-             tasks gets: write it for tuples of an input grouped by all",
-            cell.name,
-        );
-        match &mut self.operator {
-            Some(operator) => operator.update(cell.slot, change),
-            None => panic!("component `{component}` has not declared state `{}`", cell.name),
+        let (mut before, mut after) = (0, 0);
+        self.update_cell(cell, &mut |value| {
+            before = outer_size(value);
+            change(value);
+            after = outer_size(value);
+        });
+        if after > before {
+            self.count_growth(before, after);
         }
     }
     fn stamp(&mut self) -> i64 {
@@ -467,6 +503,7 @@ impl BoltContext for Emitter<'_, '_, '_> {
         }
     }
     fn change_timer(&mut self, domain: TimeDomain, at: i64, sets: bool) {
+        self.count_timer();
         if !sets && self.env.cx.bug(PlantedBug::DeletedTimerKept) {
             return;
         }

@@ -9,6 +9,7 @@ use stormglass_sim::time::{Instant, Span};
 
 use super::held::HeldTuples;
 use super::links::{Env, Place, at_once};
+use super::meter::Meter;
 use crate::api::topology::{Component, ComponentKind};
 use crate::api::tuple::{Batch, Head, OpenBatch};
 use crate::api::value::Value;
@@ -64,6 +65,7 @@ pub(crate) struct Outbox {
     held: bool,
     /// Those that the bolt acks by itself.
     pub(crate) unacked: HeldTuples,
+    pub(super) meter: Meter,
 }
 
 /// A channel to one task.
@@ -145,6 +147,7 @@ impl Outbox {
             sent: env.cluster.recovery.commit_interval().map(|_| Vec::new()),
             held: false,
             unacked: HeldTuples::default(),
+            meter: Meter::default(),
             barrier_at: Instant::ZERO,
         }
     }
@@ -313,6 +316,7 @@ impl Outbox {
         if head.tree != Tree::NONE {
             self.add_edge(head.root, head.child, at);
         }
+        self.meter.count_tuple(values);
         let channel = &mut self.channels[usize::from(at)];
         if channel.open.is_empty() {
             self.filling += 1;

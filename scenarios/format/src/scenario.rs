@@ -93,8 +93,8 @@ pub use alternative::{Alternative, DrawSpec};
 pub use assumption::Assumption;
 pub use chaos::{ChaosSpec, Generator};
 pub use cluster::{
-    CalibrationFacts, ClusterSettings, DiskSettings, NetworkSettings, Phases, Profile,
-    QuerySettings,
+    CalibrationFacts, ClusterSettings, DiskSettings, LimitSettings, NetworkSettings, Phases,
+    Profile, QuerySettings,
 };
 pub use control::{ClockSettings, ConsensusSettings, DetectorKind};
 pub use document::SourceText;
@@ -222,6 +222,7 @@ scenario! {
     raft: ConsensusSettings = ConsensusSettings::default(),
     clock: ClockSettings = ClockSettings::default(),
     phases: Phases = Phases::default(),
+    limits: LimitSettings = LimitSettings::default(),
     /// How true the costs of the cluster are: what `calibrate` found. Figures say it.
     calibration: Option<CalibrationFacts> = None,
     /// Assumptions. Losses caused by a violated assumption do not count as failures.

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
-use stormglass_engine::model::ids::{CheckpointId, ComponentId, Root};
+use stormglass_engine::model::ids::{CheckpointId, ComponentId, Root, TaskId};
 use stormglass_engine::observation::{AbortReason, Observation, Suspicion};
 use stormglass_sim::hash::Digest;
 use stormglass_sim::node::NodeId;
@@ -210,6 +210,14 @@ named! {
     StateTooLarge { most: u64 } = "state-too-large":
         "no checkpoint completes: a task has more than {most:byte} of state, which is the maximum \
         of `state.backend = \"memory\"`; use \"file\"",
+    /// The run has more events than its limit; `task` was running then.
+    EventLimit { limit: u64, task: Option<TaskId> } = "event-limit":
+        "the run reached its limit of {limit:event}{task: while * was running|}; look for a loop \
+        or a very short interval, or raise `limits.events`",
+    /// The run needs more memory than its limit; `task` was running then.
+    MemoryLimit { limit: u64, task: Option<TaskId> } = "memory-limit":
+        "the run reached its limit of {limit:byte} of memory{task: while * was running|}; look \
+        for state or output that grows faster than the input, or raise `limits.memory`",
     /// The run did not finish, and could not.
     Unfinished { what: Standstill } = "unfinished",
     /// Outputs of completed checkpoints were destroyed with the receiver's log.
@@ -258,6 +266,8 @@ names! {
     Overloaded = "overloaded",
     /// The job gave up, as its restart strategy says.
     JobFailed = "job-failed",
+    /// The run reached its limit on events or memory.
+    LimitReached = "limit-reached",
 }
 
 impl Unjudged {
@@ -276,6 +286,10 @@ impl Unjudged {
     /// The job has given up.
     pub fn failed(why: Why) -> Unjudged {
         Unjudged { cause: Cause::JobFailed, why, proofs: Vec::new() }
+    }
+    /// The run reached a limit.
+    pub fn limited(why: Why) -> Unjudged {
+        Unjudged { cause: Cause::LimitReached, why, proofs: Vec::new() }
     }
     /// The checkers cannot tell.
     pub fn undecided(why: Why) -> Unjudged {

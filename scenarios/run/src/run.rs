@@ -5,10 +5,10 @@
 //! `steps` puts them into the words of `sim`; `proofs` says what they destroyed, `inspect` looks at
 //! what no process reports, `upstream` runs the scenario that publishes the input, if one does;
 //! `tables` shows the state of a topology, `submitted` has the topologies that join later,
-//! `services` starts again who has ended, `durable` gathers what a run leaves to others, `branch`
-//! forks it and looks at it on the way.
+//! `services` starts again who has ended, `durable` gathers what a run leaves to others, `limits`
+//! ends one that runs away.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
 use stormglass_engine::api::topology::Topology;
@@ -49,6 +49,7 @@ use crate::units::Between;
 mod durable;
 mod effects;
 mod inspect;
+mod limits;
 mod load;
 mod proofs;
 mod services;
@@ -59,6 +60,7 @@ mod tables;
 mod upstream;
 
 use effects::{Endings, FaultState, Later};
+use limits::Limits;
 pub use submitted::Submission;
 use submitted::Submitted;
 pub use tables::ComponentTable;
@@ -280,14 +282,19 @@ pub struct Run {
     over: bool,
     /// The runs of submitted topologies.
     submitted: Vec<Submitted>,
+    /// None for a submitted topology: the limits of the first one are those of the whole world.
+    limits: Option<Limits>,
 }
 
 impl Run {
     /// A run at time zero.
     pub fn new(mut setup: Setup) -> Run {
+        let limits = Limits::new(&setup);
         let submitted = std::mem::take(&mut setup.submitted);
         let places = Places::new(&setup.scenario);
         let mut run = Run::at(setup, places, true);
+        run.world.limit_work(limits.of_world(Instant::ZERO));
+        run.limits = Some(limits);
         submitted.into_iter().for_each(|submission| run.expect(submission));
         run
     }
@@ -372,6 +379,7 @@ impl Run {
             // Nothing could be said of what it makes of a wrong input.
             over: setup.topic.as_ref().is_some_and(|topic| !topic.held),
             submitted: Vec::new(),
+            limits: None,
             setup: Arc::new(setup),
         }
     }
@@ -431,13 +439,22 @@ impl Run {
 
     /// Goes on up to an instant. False if the run is over.
     pub fn advance(&mut self, until: Instant) -> bool {
-        while self.world.now() < until {
-            if self.over {
-                return false;
+        let advanced = catch_unwind(AssertUnwindSafe(|| {
+            while self.world.now() < until {
+                if self.over {
+                    return false;
+                }
+                self.slice(until);
             }
-            self.slice(until);
-        }
-        true
+            true
+        }));
+        advanced.unwrap_or_else(|panic| match self.world.exceeded() {
+            None => resume_unwind(panic),
+            Some(_) => {
+                self.over = true;
+                false
+            }
+        })
     }
 
     /// Continues to the end and judges. A panic of the engine or of user code breaks the run.
@@ -485,6 +502,10 @@ impl Run {
     fn ended(mut self, panicked: Option<Panic>) -> (RunOutcome, Option<Arc<Savepoint>>) {
         let panic = panicked.map(|payload| self.panic_violation(&*payload));
         let outcome = match panic {
+            // The world has stopped within a handler: the checks of the end would raise alarms.
+            None if self.world.exceeded().is_some() => {
+                self.outcome(self.world.watcher().checkers.violations().to_vec())
+            }
             None => {
                 let mut outcome = self.judge();
                 self.judge_submitted(&mut outcome);
@@ -647,6 +668,7 @@ impl Run {
         }
         if now >= self.next_sample {
             self.next_sample += SAMPLE;
+            self.sample_limits(now);
             self.end_rare_events(now);
             self.keep_services();
             self.look_round();
@@ -740,6 +762,8 @@ impl Run {
             outcome.verdict = Verdict::CouldNotJudge(Unjudged::undecided(why));
         } else if !violations.is_empty() {
             outcome.verdict = Verdict::Broken { violations };
+        } else if let Some(why) = self.exceeded_limit() {
+            outcome.verdict = Verdict::CouldNotJudge(Unjudged::limited(why));
         } else if let Some(unjudged) = observer.checkers.unjudged() {
             outcome.verdict = Verdict::CouldNotJudge(unjudged);
         } else if let Some(why) = self.overload.clone() {

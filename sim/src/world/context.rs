@@ -9,7 +9,7 @@ use crate::machine::memory::Answer;
 use crate::node::{
     BlockingDisk, BugOf, ConnId, Context, DiskError, DiskOp, DiskTicket, Event, Lane, MessageOf,
     Name, NodeId, Observation, ObservationOf, ProbeOf, Process, Protocol, RareEventOf, SiteOf,
-    TimerId, WriteError,
+    TimerId, Work, WriteError,
 };
 use crate::payload::Payload;
 use crate::time::{Instant, Span};
@@ -236,6 +236,10 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for Handler<'_, P, W> {
             self.out_of_memory = true;
         }
         !matches!(answer, Answer::Refused(_))
+    }
+
+    fn charge(&mut self, part: u32, work: Work) {
+        self.kernel.charge(part, work);
     }
 
     fn launch(&mut self, port: u16, image: <P::Protocol as Protocol>::Image) -> bool {

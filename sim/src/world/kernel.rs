@@ -8,6 +8,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::hint::cold_path;
 
+use super::limits::WorkMeter;
 use crate::chance::{Chance, Draws, Purpose};
 use crate::conn::{Body, Conns};
 use crate::disk::{Finish, Owner};
@@ -212,6 +213,7 @@ pub(crate) struct Kernel<P: Process> {
     pub(crate) probes: Vec<u64>,
     /// When time was looked at last, and for how many events it has stood still since.
     pub(crate) still: (Instant, u64),
+    pub(crate) meter: WorkMeter,
 }
 
 /// Maximum number of events at one instant.

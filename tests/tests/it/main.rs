@@ -23,6 +23,7 @@ mod growing_files;
 mod interval;
 mod jobs;
 mod joins;
+mod limits;
 mod machine_faults;
 mod manual_acks;
 mod memory;

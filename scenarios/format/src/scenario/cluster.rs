@@ -175,6 +175,20 @@ settings! {
     }
 }
 
+settings! {
+    /// Limits on the work of the machine that runs the simulation. A run that reaches one ends and
+    /// is not judged.
+    #[derive(Copy, Eq)]
+    pub struct LimitSettings {
+        /// Maximum number of events: messages, timers and tuples. If absent, 10 million, plus 1,000
+        /// per record, 4 per byte of input, and an allowance for the planned virtual time.
+        pub events: Option<u64> = None,
+        /// Maximum memory for state and tuples, as estimated by the simulation. If absent, 1GB,
+        /// plus 8kB per record and 64 times the size of the input.
+        pub memory: Option<Size> = None,
+    }
+}
+
 impl Phases {
     /// The time in which faults are injected, counted from the start, for an input of this
     /// duration.

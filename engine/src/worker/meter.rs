@@ -1,0 +1,61 @@
+//! Counts the work of user code, so that the simulator can end a job that runs away.
+
+use stormglass_sim::node::Work;
+
+use crate::api::value::Value;
+use crate::model::ids::TaskId;
+use crate::protocol::Cx;
+
+/// Bytes of real memory for a tuple besides its values: its head, and the records of checkers.
+const TUPLE_BYTES: u64 = 160;
+/// Bytes of real memory for a value besides its contents.
+const VALUE_BYTES: u64 = 24;
+/// Bytes that are collected before they are charged, to keep the call out of the hot path.
+const CHARGE_EVERY: u64 = 1 << 16;
+
+/// Work of one task that is not charged yet.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Meter(Work);
+
+impl Meter {
+    /// Counts a tuple that is sent to one task.
+    #[inline(always)]
+    pub(crate) fn count_tuple(&mut self, values: &[Value]) {
+        self.0.events += 1;
+        self.0.bytes += TUPLE_BYTES + footprint(values);
+    }
+
+    /// Counts a timer that is set or called.
+    pub(crate) fn count_timer(&mut self) {
+        self.0.events += 1;
+        self.0.bytes += VALUE_BYTES;
+    }
+
+    /// Counts the growth of a cell of state from one [`outer_size`] to another.
+    pub(crate) fn count_growth(&mut self, before: u64, after: u64) {
+        self.0.bytes += after.saturating_sub(before);
+    }
+
+    /// Charges the collected work to a task, if there is enough of it.
+    #[inline(always)]
+    pub(crate) fn charge(&mut self, task: TaskId, cx: &mut Cx) {
+        if self.0.bytes >= CHARGE_EVERY {
+            core::hint::cold_path();
+            cx.charge(task.0.into(), core::mem::take(&mut self.0));
+        }
+    }
+}
+
+/// Estimated bytes of real memory for values, with all their contents.
+#[inline(always)]
+pub(crate) fn footprint(values: &[Value]) -> u64 {
+    values.iter().map(|value| VALUE_BYTES + value.size()).sum()
+}
+
+/// Estimated bytes of a value without the contents of its items. Takes constant time.
+pub(crate) fn outer_size(value: &Value) -> u64 {
+    match value {
+        Value::List(items) => VALUE_BYTES * items.len() as u64,
+        other => other.size(),
+    }
+}

@@ -1,0 +1,77 @@
+//! Limits on the work of a world, which end a run that would exhaust the real machine.
+
+use super::World;
+use super::kernel::Kernel;
+use crate::node::{Process, Work};
+
+/// The limit that a world has exceeded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Exceeded {
+    /// True for the limit on bytes, false for the one on events.
+    pub bytes: bool,
+    /// The `part` of the last [`Context::charge`](crate::node::Context::charge), if that call
+    /// exceeded the limit.
+    pub part: Option<u32>,
+}
+
+/// Work that handlers have charged, and the maximum for the world.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WorkMeter {
+    charged: Work,
+    limit: Work,
+    exceeded: Option<Exceeded>,
+}
+
+impl WorkMeter {
+    pub(crate) const UNLIMITED: WorkMeter = WorkMeter {
+        charged: Work { events: 0, bytes: 0 },
+        limit: Work { events: u64::MAX, bytes: u64::MAX },
+        exceeded: None,
+    };
+}
+
+impl<P: Process> Kernel<P> {
+    fn work(&self) -> Work {
+        Work { events: self.events + self.meter.charged.events, ..self.meter.charged }
+    }
+
+    pub(crate) fn charge(&mut self, part: u32, work: Work) {
+        self.meter.charged.events += work.events;
+        self.meter.charged.bytes += work.bytes;
+        self.enforce_limits(Some(part));
+    }
+
+    /// # Panics
+    /// If a limit is exceeded. Only unwinding ends a handler that would never return.
+    pub(crate) fn enforce_limits(&mut self, part: Option<u32>) {
+        let (work, limit) = (self.work(), self.meter.limit);
+        let bytes = work.bytes > limit.bytes;
+        if bytes || work.events > limit.events {
+            self.meter.exceeded = Some(Exceeded { bytes, part });
+            panic!("the run has reached its limit on {}", if bytes { "memory" } else { "events" });
+        }
+    }
+}
+
+impl<P: Process, W> World<P, W> {
+    /// Kernel events so far, plus the work that handlers have charged.
+    pub fn work(&self) -> Work {
+        self.kernel.work()
+    }
+
+    /// Sets the maximum of [`World::work`]. A step beyond it panics, at once if a handler charges
+    /// the work and otherwise at the next of [`World::marks`]. The world must not continue then;
+    /// [`World::exceeded`] tells this panic from others.
+    ///
+    /// # Panics
+    /// If the work so far exceeds the limit.
+    pub fn limit_work(&mut self, limit: Work) {
+        self.kernel.meter.limit = limit;
+        self.kernel.enforce_limits(None);
+    }
+
+    /// The limit that has ended the run, if one has.
+    pub fn exceeded(&self) -> Option<Exceeded> {
+        self.kernel.meter.exceeded
+    }
+}

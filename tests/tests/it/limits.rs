@@ -1,0 +1,127 @@
+//! Jobs that would never end, or exhaust the machine, end with a verdict that names the limit.
+
+use std::sync::Arc;
+
+use stormglass_engine::api::builder::TopologyBuilder;
+use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
+use stormglass_engine::api::state::ValueState;
+use stormglass_engine::api::stream::Declarer;
+use stormglass_engine::api::time::Timer;
+use stormglass_engine::api::tuple::Tuple;
+use stormglass_engine::api::value::Value;
+use stormglass_scenarios::outcome::{RunOutcome, Why};
+use stormglass_scenarios::run::Run;
+use stormglass_scenarios::scenario::Scenario;
+use stormglass_scenarios::topologies::Registry;
+use stormglass_scenarios::topologies::words::Words;
+use stormglass_sim::time::Instant;
+use stormglass_tests::runs::{assert_holds, scenario, setup, setup_with};
+
+const TEXT: ValueState = ValueState::new(0, "text");
+
+/// A bolt with a mistake.
+#[derive(Clone, Copy, Debug)]
+enum Runaway {
+    EmitsForEver,
+    /// Each timer sets another one that is due at once.
+    ChainsTimers,
+    DoublesState,
+    /// Adds a new key with 100 kB for each tuple: little between two checkpoints, much in all.
+    Hoards,
+}
+
+impl Bolt for Runaway {
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.stream(&["word"]).state(TEXT).processing_timers();
+    }
+    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        let text = cx.get(TEXT).and_then(Value::as_str).unwrap_or("x");
+        match self {
+            Runaway::EmitsForEver => loop {
+                cx.emit(tuple.values);
+            },
+            Runaway::ChainsTimers => cx.set_processing_timer(0),
+            Runaway::DoublesState => cx.put(TEXT, text.repeat(2).into()),
+            Runaway::Hoards => cx.put(TEXT, "x".repeat(100_000).into()),
+        }
+        Ok(())
+    }
+    fn timer(&mut self, _: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        cx.set_processing_timer(0);
+        Ok(())
+    }
+}
+
+fn topology(bolt: Runaway) -> TopologyBuilder {
+    let mut builder = TopologyBuilder::new("runaway");
+    builder.spout("words", Words, 1);
+    builder.bolt("guilty", bolt, 1).fields("words", &["word"]);
+    builder.sink("publish", 1).shuffle("guilty");
+    builder
+}
+
+fn run(bolt: Runaway, settings: &str) -> RunOutcome {
+    let make = match bolt {
+        Runaway::EmitsForEver => || topology(Runaway::EmitsForEver),
+        Runaway::ChainsTimers => || topology(Runaway::ChainsTimers),
+        Runaway::DoublesState => || topology(Runaway::DoublesState),
+        Runaway::Hoards => || topology(Runaway::Hoards),
+    };
+    let registry = Registry::default().with("runaway", make);
+    let text = format!(
+        "name = 'runaway'\ntopology.name = 'runaway'\n\
+         limits = {{ events = 500_000, memory = '20MB' }}\n{settings}"
+    );
+    let scenario = Arc::new(Scenario::parse(&text, "runaway.toml").expect("a scenario"));
+    setup_with(&scenario, &registry, 0).run()
+}
+
+#[track_caller]
+fn why(outcome: &RunOutcome) -> &Why {
+    &outcome.unjudged().unwrap_or_else(|| panic!("{:#?}", outcome.verdict)).why
+}
+
+#[test]
+fn a_bolt_that_runs_away_is_named_under_each_mechanism() {
+    for (recovery, guarantee) in [
+        ("checkpoints", "exactly-once"),
+        ("changelog", "exactly-once"),
+        ("stateful-bolts", "at-least-once"),
+    ] {
+        let settings = format!(
+            "recovery = '{recovery}'\nguarantee = '{guarantee}'\n\
+             input = {{ rate = '100/s', words = {{ count = 100, vocabulary = 1 }} }}"
+        );
+        for bolt in [Runaway::EmitsForEver, Runaway::DoublesState] {
+            let outcome = run(bolt, &settings);
+            let named = matches!(why(&outcome), Why::MemoryLimit { task: Some(_), .. });
+            assert!(named, "{recovery}, {bolt:?}: {:?}", outcome.verdict);
+        }
+    }
+}
+
+#[test]
+fn timers_without_an_end_reach_the_limit_on_events() {
+    let outcome = run(Runaway::ChainsTimers, "input = { rate = '1/s', words = { count = 1 } }");
+    assert!(matches!(why(&outcome), Why::EventLimit { limit: 500_000, task: Some(_) }));
+}
+
+#[test]
+fn state_counts_across_checkpoints_and_tuples_do_not() {
+    let input = "input = { rate = '10/s', words = { count = 300, skew = 0.0 } }";
+    assert!(matches!(why(&run(Runaway::Hoards, input)), Why::MemoryLimit { .. }));
+    // All tuples together have more than the limit, those between two checkpoints less.
+    let settings = ["limits.memory=2MB", "input.words.count=20000", "fault=[]", "chaos=[]"];
+    assert_holds(&setup(&scenario("word-count", &settings), 0).run());
+}
+
+#[test]
+fn a_run_ends_at_the_same_event_however_it_is_driven() {
+    let settings = ["cluster.heartbeat-interval=100us", "limits.events=100_000"];
+    let setup = setup(&scenario("word-count", &settings), 0);
+    let whole = setup.clone().run();
+    assert!(matches!(why(&whole), Why::EventLimit { task: None, .. }));
+    let mut stepped = Run::new(setup);
+    while stepped.advance(Instant(stepped.now().nanos() + 1_000_000)) {}
+    assert_eq!(stepped.finish(), whole);
+}
