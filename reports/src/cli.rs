@@ -31,6 +31,7 @@ pub use crate::command::shrink::ShrinkArgs;
 pub use crate::command::sweep::SweepArgs;
 use crate::export::OutputArgs;
 use crate::page;
+use crate::stderr::{self, note};
 
 #[cfg(test)]
 mod tests;
@@ -356,8 +357,8 @@ pub struct CampaignArgs {
     /// Shipped scenarios (see `list`), or paths of .toml files [default: the general catalog]
     #[arg(value_name = "SCENARIO")]
     pub scenarios: Vec<String>,
-    /// Seeds of each scenario: N, A..B, A..=B, or commit:HASH+N for N seeds derived from a commit
-    /// [default: 100, or 10 for the general catalog]
+    /// Seeds of each scenario: N, A..B, A..=B, or commit:HASH+N and day:2026-12-31+N for N seeds
+    /// derived from a commit or a date [default: 100, or 10 for the general catalog]
     #[arg(short, long, value_name = "SEEDS", value_parser = values::seeds)]
     pub seeds: Option<Range<u64>>,
     /// Parallel runs [default: number of CPUs]
@@ -462,7 +463,7 @@ static LAST_PANIC: Mutex<Option<String>> = Mutex::new(None);
 fn internal() -> ExitStatus {
     let panic = LAST_PANIC.lock().unwrap_or_else(|e| e.into_inner()).take();
     let panic = panic.map_or(String::new(), |panic| format!("\n{panic}"));
-    eprintln!(
+    note!(
         "internal error in stormglass: this run has no verdict. Please report it; \
          RUST_BACKTRACE=1 shows a backtrace{panic}"
     );
@@ -489,7 +490,7 @@ fn go(registry: &Registry, arguments: impl Iterator<Item = OsString>) -> ExitSta
     match answer(&cli.command, registry) {
         Ok(answer) => print(answer),
         Err(Error { problem, exit }) => {
-            eprintln!("{}", shown(&problem));
+            note!("{}", shown(&problem));
             exit
         }
     }
@@ -503,7 +504,7 @@ fn print(mut answer: CommandResult) -> ExitStatus {
         }
         _ => {}
     }
-    eprint!("{}", answer.notes);
+    stderr::write(format_args!("{}", answer.notes));
     answer.exit
 }
 

@@ -37,7 +37,11 @@
 //!   programs do.
 //! - [`html`]: a run as a page for a browser; [`export`]: a run for other programs.
 //! - [`figure`]: what sweeps show, as plots, tables and pages; [`plot`]: plots as SVG and PNG.
-//! - [`page`]: colours, tables and line breaks; [`shell`]: commands that can be typed.
+//! - [`page`]: colours, tables and line breaks; [`shell`]: commands that can be typed;
+//!   `stderr`: notes and progress.
+
+// `eprintln!` panics if the pipe is closed.
+#![deny(clippy::print_stderr)]
 
 pub use stormglass_engine as engine;
 pub use stormglass_scenarios as scenarios;
@@ -57,6 +61,7 @@ pub mod plot;
 pub mod prelude;
 pub mod shell;
 pub mod spark;
+mod stderr;
 pub mod summary;
 pub mod testing;
 pub mod text;

@@ -24,6 +24,7 @@ pub(crate) struct Panic {
 
 /// Runs a simulation in this thread without printing the panics that it catches. Returns the last
 /// of them.
+#[expect(clippy::print_stderr, reason = "the test harness captures only the print macros")]
 pub(crate) fn quietly<T>(simulate: impl FnOnce() -> T) -> (T, Option<Panic>) {
     HOOK.call_once(|| {
         let print = std::panic::take_hook();

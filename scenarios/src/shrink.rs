@@ -27,7 +27,7 @@ use stormglass_engine::api::topology::Topology;
 use stormglass_engine::planted::PlantedBug;
 use stormglass_sim::time::Instant;
 
-use crate::campaign::SharedLoader;
+use crate::campaign::{Next, SharedLoader};
 use crate::case::Case;
 use crate::checkers::finding::Invariant;
 use crate::outcome::{Cause, RunOutcome, Verdict};
@@ -128,7 +128,7 @@ pub struct Shrunk {
     pub signature: Signature,
 }
 
-/// Shrinks a failing case; `progress` is told after every few runs.
+/// Shrinks a failing case. `progress` is called after every few runs, and may end the search.
 ///
 /// # Errors
 /// If the case is none of a failure, or does not fail any more, or this program does not understand
@@ -138,7 +138,7 @@ pub fn shrink(
     registry: &Registry,
     loader: &SharedLoader<'_>,
     budget: Budget,
-    progress: &mut dyn FnMut(Progress),
+    progress: &mut dyn FnMut(Progress) -> Next,
 ) -> Result<Shrunk, Problem> {
     let (scenario, outcome) = reproduced(case, registry, loader)?;
     let drawn = scenario.drawn(outcome.seed);
@@ -150,13 +150,14 @@ pub fn shrink(
     let bugs = case.bugs.iter().map(|bug| bugs::bug(bug)).collect::<Result<_, _>>()?;
     let whole = Candidate { text, plan: case.plan.by_triggers(), bugs };
     let source = &case.source;
-    let mut bench = Bench { wanted, source, registry, loader, clean_passes: false };
+    let mut bench = Bench { wanted, source, registry, loader, clean_passes: false, max_size: None };
     bench.clean_passes = !whole.bugs.is_empty() && bench.passes(&whole);
     let size = PlanSize::of(&bench.setup(&whole)?);
+    bench.max_size = Some(size);
     // What was shrunk before was shrunk from what that was.
     let (earlier, before) = case.shrunk.map_or((0, size), |shrunk| (shrunk.runs, shrunk.before));
     let mut tell = |runs, trying, best: &Candidate| {
-        progress(Progress { runs, trying, faults: best.plan.faults.len() });
+        progress(Progress { runs, trying, faults: best.plan.faults.len() })
     };
     let mut shrinker = Shrinker::new(bench, whole.clone(), budget, &mut tell);
     // A plan that somebody has edited may fail only with what became of it before.
@@ -226,6 +227,8 @@ struct Bench<'a> {
     loader: &'a SharedLoader<'a>,
     /// Whether each candidate has to pass without its planted bugs.
     clean_passes: bool,
+    /// Size of the best candidate when the current pass began. A larger one is not run.
+    max_size: Option<PlanSize>,
 }
 
 impl Bench<'_> {
@@ -270,6 +273,10 @@ impl Failure for Bench<'_> {
 
     fn is_reproduced(&self, candidate: &Candidate) -> bool {
         let Ok(setup) = self.setup(candidate) else { return false };
+        // The default of a key that was removed can be larger than its value was.
+        if self.max_size.is_some_and(|max| !PlanSize::of(&setup).fits(max)) {
+            return false;
+        }
         // A plan that makes no sense in a smaller cluster may have no run at all.
         let violation = catch_unwind(AssertUnwindSafe(|| match self.wanted.invariant {
             Invariant::NoPanic => setup.run().violations().first().cloned(),
@@ -310,8 +317,14 @@ impl Shrinker<'_> {
         loop {
             let before = self.accepted;
             for (trying, pass) in passes {
+                let accepted = self.accepted;
                 self.trying = trying;
                 pass(self);
+                if self.accepted > accepted
+                    && let Ok(setup) = self.failure.setup(&self.best)
+                {
+                    self.failure.max_size = Some(PlanSize::of(&setup));
+                }
             }
             if self.accepted == before || self.is_spent() {
                 return;
@@ -340,6 +353,15 @@ impl Shrinker<'_> {
 }
 
 impl PlanSize {
+    /// Whether none of its numbers is above that of `max`.
+    pub fn fits(self, max: PlanSize) -> bool {
+        let numbers = |size| {
+            let PlanSize { faults, rare_events, operations, bugs, records, machines, tasks } = size;
+            [faults, rare_events, operations, bugs, records, machines, tasks]
+        };
+        numbers(self).into_iter().zip(numbers(max)).all(|(number, max)| number <= max)
+    }
+
     fn of(setup: &Setup) -> PlanSize {
         let count = |n: usize| n as u64;
         PlanSize {

@@ -25,6 +25,14 @@ fn seeds_are_read_as_people_write_them() {
 }
 
 #[test]
+fn a_day_has_seeds_of_its_own() {
+    let today = seeds("day:2026-12-31+1048576").unwrap();
+    assert!(today.end <= seed("day:2027-01-01").unwrap());
+    assert!(today.start >= seeds("commit:fffffff+1048576").unwrap().end);
+    assert!(seeds("day:31.12.2026+1").unwrap_err().contains("not a date"));
+}
+
+#[test]
 fn a_commit_has_seeds_of_its_own() {
     let hash = "1a2b3c4d5e6f708192a3b4c5d6e7f80912345678";
     let first = 0x1a2b3c4 << 20;

@@ -10,13 +10,18 @@ use stormglass_sim::time::{Instant, Span};
 
 /// Begins the name of a commit where a seed is expected.
 const COMMIT: &str = "commit:";
-/// A commit has two to the power of this many seeds.
+/// Begins a date where a seed is expected.
+const DAY: &str = "day:";
+/// A commit or a day has two to the power of this many seeds.
 const OF_A_COMMIT: u32 = 20;
 
-/// One seed: `7`, `0x2a` or `commit:HASH`.
+/// One seed: `7`, `0x2a`, `commit:HASH` or `day:2026-12-31`.
 pub(crate) fn seed(text: &str) -> Result<u64, String> {
     if let Some(hash) = text.strip_prefix(COMMIT) {
         return commit(hash);
+    }
+    if let Some(date) = text.strip_prefix(DAY) {
+        return day(date);
     }
     Seed::parse(text)
         .map(|seed| seed.0)
@@ -33,12 +38,25 @@ fn commit(hash: &str) -> Result<u64, String> {
     })
 }
 
-/// Seeds: `100` (0 to 99), `5..10`, `5..=9` or `commit:HASH+100`.
+/// The first seed of a day. No commit has the seeds of a day.
+fn day(date: &str) -> Result<u64, String> {
+    let parts: Option<Vec<u64>> = date.split('-').map(|part| part.parse().ok()).collect();
+    match parts.as_deref() {
+        Some([year @ 1000..=9999, month @ 1..=12, day @ 1..=31]) => {
+            Ok(((1 << 28) + year * 10_000 + month * 100 + day) << OF_A_COMMIT)
+        }
+        _ => Err(format!("`{date}` is not a date; write it as `date +%F` does: 2026-12-31")),
+    }
+}
+
+/// Seeds: `100` (0 to 99), `5..10`, `5..=9`, `commit:HASH+100` or `day:2026-12-31+100`.
 pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
-    if let Some((commit, count)) = text.strip_prefix(COMMIT).and_then(|_| text.split_once('+')) {
-        let start = seed(commit)?;
+    let is_named = text.starts_with(COMMIT) || text.starts_with(DAY);
+    if let Some((first, count)) = text.split_once('+').filter(|_| is_named) {
+        let start = seed(first)?;
         let count = count.parse().ok().filter(|count| (1..=1 << OF_A_COMMIT).contains(count));
-        let count: u64 = count.ok_or(format!("a commit has 1 to {} seeds", 1u64 << OF_A_COMMIT))?;
+        let count: u64 =
+            count.ok_or(format!("a commit or a day has 1 to {} seeds", 1u64 << OF_A_COMMIT))?;
         return Ok(start..start + count);
     }
     let range = match text.split_once("..") {
@@ -46,8 +64,8 @@ pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
             Some(last) => seed(from)?..seed(last)?.saturating_add(1),
             None => seed(from)?..seed(to)?,
         },
-        None if text.starts_with(COMMIT) => {
-            return Err(format!("write how many seeds of the commit, e.g. {text}+100"));
+        None if is_named => {
+            return Err(format!("write the number of seeds, too, e.g. {text}+100"));
         }
         None => match seed(text) {
             Ok(0) => return Err("at least 1 seed is needed".to_string()),

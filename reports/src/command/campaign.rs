@@ -21,6 +21,7 @@ use crate::command::progress::Progress;
 use crate::files::{self, Files};
 use crate::page::Terminal;
 use crate::shell;
+use crate::stderr::note;
 
 mod failures;
 mod junit;
@@ -138,13 +139,14 @@ impl Show<'_> {
     /// The results as text or JSON, and as JUnit and a report if requested.
     fn answer(&self, done: &[Done]) -> CommandResult {
         let tallies: Vec<&Tally> = done.iter().map(|done| &done.tally).collect();
-        let page =
-            |coverage, terminal| page::page(done, self.stopped.as_deref(), coverage, terminal);
+        let exit = exit(&tallies, self.unjudged);
+        let end = (self.stopped.as_deref(), exit);
+        let page = |coverage, terminal| page::page(done, end, coverage, terminal);
         let text = match self.json {
             true => super::json(&tallies),
             false => page(self.coverage, Terminal::of_stdout()),
         };
-        let mut answer = CommandResult::new(text, exit(&tallies, self.unjudged));
+        let mut answer = CommandResult::new(text, exit);
         if let Some(path) = self.junit {
             answer.unwritten(files::write(path, junit::xml(&tallies).as_bytes()));
         }
@@ -210,7 +212,7 @@ impl Request<'_> {
             for one in done.iter_mut() {
                 one.tally.time = times.get(&one.scenario.name).copied().unwrap_or_default();
             }
-            eprintln!("{}: resuming, {there} runs already recorded", path.display());
+            note!("{}: resuming, {there} runs already recorded", path.display());
         }
         Ok(Some(folder))
     }
@@ -308,6 +310,7 @@ fn exit(tallies: &[&Tally], unjudged: Share) -> ExitStatus {
     if sum(&|tally| tally.broken) > 0 {
         ExitStatus::Broken
     } else if sum(&|tally| tally.runs) == 0
+        || tallies.iter().any(|tally| !tally.missing.is_empty())
         || sum(&|tally| tally.could_not_judge) * 1_000_000
             > sum(&|tally| tally.runs) * u64::from(unjudged.0)
     {

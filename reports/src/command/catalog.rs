@@ -33,7 +33,7 @@ pub struct ListArgs {
 struct Item {
     name: &'static str,
     description: String,
-    /// The scenario in which `run --bug` reaches a planted bug, if there is one.
+    /// The scenario in which `campaign --bug` catches a planted bug, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     scenario: Option<&'static str>,
 }
@@ -46,7 +46,7 @@ pub fn list(args: &ListArgs) -> CommandResult {
             bugs(),
             Vec::new(),
             "See one caught: PROGRAM bugs --directed NAME\n\
-             Where a scenario is named, also: PROGRAM run SCENARIO --bug NAME",
+             Shrink a failure: PROGRAM campaign SCENARIO --bug NAME --seeds 300 --max-fail 1",
         ),
         ListArgs { faults: true, .. } => {
             ("Faults", faults(), Vec::new(), "The keys of each fault: PROGRAM schema")
@@ -102,7 +102,9 @@ fn bugs() -> Vec<Item> {
         name: bug.name,
         description: bug.story.to_string(),
         scenario: match bug.plant {
-            Plant::Bug(_) if bug.settings.is_empty() => Some(bug.scenario),
+            Plant::Bug(_) if bug.settings.is_empty() && bug.harmless.is_none() => {
+                Some(bug.scenario)
+            }
             _ => None,
         },
     };

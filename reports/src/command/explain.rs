@@ -273,6 +273,19 @@ impl Told<'_> {
     /// The required faults in a sentence.
     fn verdict_of_faults(&self) -> String {
         let needed: Vec<&Critical> = self.faults.iter().filter(|fault| fault.is_needed()).collect();
+        let other = needed.iter().find_map(|fault| match fault.without {
+            Ending::Other(invariant) => Some((fault.fault, invariant.name())),
+            Ending::Passes | Ending::Same => None,
+        });
+        if let Some((fault, invariant)) = other {
+            let numbers: Vec<String> = needed.iter().map(|one| one.fault.to_string()).collect();
+            let faults = if numbers.len() == 1 { "fault" } else { "faults" };
+            return format!(
+                "This failure needs {faults} {}, but the run also fails without fault {fault}: \
+                 then it breaks {invariant}.",
+                listed(&numbers)
+            );
+        }
         match &needed[..] {
             [] if self.without_any == Ending::Same => {
                 "No fault is required: it also fails without faults.".to_string()

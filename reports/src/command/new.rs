@@ -95,6 +95,13 @@ stormglass-engine.opt-level = 1
 stormglass-run.opt-level = 1
 "*".debug = false
 
+# For campaigns of many seeds: `cargo build --profile campaign`.
+[profile.campaign]
+inherits = "release"
+lto = "fat"
+codegen-units = 1
+overflow-checks = true
+
 # Keeps this crate out of a workspace in a folder above it.
 [workspace]
 "#

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use stormglass_sim::time;
 
+use crate::stderr::{self, note};
 use crate::words;
 
 /// Interval of progress lines without a terminal.
@@ -50,7 +51,7 @@ impl Status {
     pub(super) fn show(&self, text: &str) {
         if self.shown {
             let text: String = text.chars().take(columns() - 1).collect();
-            eprint!("\r\x1b[K{text}");
+            stderr::write(format_args!("\r\x1b[K{text}"));
         }
     }
 }
@@ -104,7 +105,7 @@ fn show(now: &AtomicU64, ended: &mpsc::Receiver<()>) {
         let text = format!("virtual time {}, after {seconds} s", words::instant(now));
         status.show(&text);
         if !status.shown {
-            eprintln!("{text}");
+            note!("{text}");
         }
         wait = if status.shown { PATIENCE / 4 } else { EVERY };
     }
@@ -163,8 +164,8 @@ impl Progress {
             _ if quiet() => {}
             _ if self.status.shown && due => self.status.show(&self.line()),
             _ if self.status.shown => {}
-            Some(way) => eprintln!("{}: seed {seed} is the first to break {way}", self.part),
-            None if due => eprintln!("{}", self.summary()),
+            Some(way) => note!("{}: seed {seed} is the first to break {way}", self.part),
+            None if due => note!("{}", self.summary()),
             None => {}
         }
     }
@@ -172,7 +173,7 @@ impl Progress {
     pub(super) fn finish(&mut self) {
         self.status.show("");
         if !quiet() {
-            eprintln!("{}", self.summary());
+            note!("{}", self.summary());
         }
     }
 

@@ -14,6 +14,7 @@ use stormglass_scenarios::topologies::Registry;
 
 use crate::cli::{CommandResult, Error, ExitStatus, RunArgs, last_panic};
 use crate::page::Terminal;
+use crate::stderr::note;
 use crate::summary::Report;
 use crate::text::json::Judged;
 use crate::{files, shell};
@@ -75,7 +76,7 @@ fn keep(
 pub(super) fn note_panic(outcome: &RunOutcome) {
     let panicked = outcome.violations().iter().any(|v| v.invariant().name() == "no-panic");
     if let Some(panic) = last_panic().filter(|_| panicked) {
-        eprintln!("note: {panic}\nnote: RUST_BACKTRACE=1 shows a backtrace");
+        note!("note: {panic}\nnote: RUST_BACKTRACE=1 shows a backtrace");
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use stormglass_scenarios::campaign::Next;
 use stormglass_scenarios::case::Case;
 use stormglass_scenarios::problem::Problem;
 use stormglass_scenarios::shrink::{self, Budget, Progress, Shrunk};
@@ -9,6 +10,7 @@ use stormglass_scenarios::topologies::Registry;
 
 use crate::cli::{self, CommandResult, Error, ExitStatus, values};
 use crate::command::progress::Status;
+use crate::command::signals::Signals;
 use crate::files::{self, Files};
 use crate::page::{Style, Terminal};
 use crate::summary::Report;
@@ -43,6 +45,7 @@ pub fn shrink(args: &ShrinkArgs, registry: &Registry) -> Result<CommandResult, E
     let source = args.case.display().to_string();
     let case = files::case(&args.case)?;
     let budget = Budget { runs: args.runs, jobs: super::jobs(args.jobs) };
+    let signals = Signals::listen();
     let shrunk =
         smallest(&case, registry, budget).map_err(|problem| files::of(problem, &source))?;
     let out = args.small.clone().unwrap_or_else(|| files::small(&args.case));
@@ -51,10 +54,10 @@ pub fn shrink(args: &ShrinkArgs, registry: &Registry) -> Result<CommandResult, E
         true => shrunk.case.to_json(),
         false => page(&shrunk, &out, Terminal::of_stdout()),
     };
-    Ok(CommandResult::new(text, ExitStatus::Broken))
+    Ok(CommandResult::new(text, signals.exit().unwrap_or(ExitStatus::Broken)))
 }
 
-/// Shrinks a case, and shows the progress.
+/// Shrinks a case, and shows the progress. After a signal it returns the smallest case so far.
 ///
 /// # Errors
 /// As [`shrink::shrink`].
@@ -64,11 +67,12 @@ pub(super) fn smallest(
     budget: Budget,
 ) -> Result<Shrunk, Problem> {
     let files = Files::of_case(case);
-    let status = Status::new();
+    let (status, signals) = (Status::new(), Signals::listen());
     let mut shrunk = shrink::shrink(case, registry, &|name| files.load(name), budget, &mut |now| {
         let Progress { runs, trying, faults } = now;
         let faults = plural(faults as u64, "fault");
         status.show(&format!("shrinking  {runs}/{}  {faults}, fewer {trying}", budget.runs));
+        if signals.exit().is_some() { Next::Stop } else { Next::Continue }
     });
     drop(status);
     // Panics of the engine or of user code are verdicts, and reported as such.

@@ -22,6 +22,7 @@ use crate::cli::{self, CommandResult, Error, ExitStatus, values};
 use crate::figure::{self, Drawing};
 use crate::files::{self, Files};
 use crate::shell;
+use crate::stderr::note;
 
 mod manifest;
 pub(super) mod merge;
@@ -123,7 +124,7 @@ pub fn sweep(args: &SweepArgs, registry: &Registry) -> Result<CommandResult, Err
     };
     manifest.fits(&rows, &path)?;
     if let Some(last) = rows.last() {
-        eprintln!("{}: resuming, {} runs already recorded", path.display(), rows.len());
+        note!("{}: resuming, {} runs already recorded", path.display(), rows.len());
         is_as_it_was(last, &sweep, &asked.files, registry)?;
     }
     let stopped = run(args, registry, &sweep, &asked, &mut rows, &mut folder)?;

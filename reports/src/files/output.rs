@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use stormglass_scenarios::problem::Problem;
 
 use super::unwritable;
+use crate::stderr::note;
 use crate::words;
 
 #[cfg(test)]
@@ -71,7 +72,7 @@ impl Output {
         let path = self.path.clone();
         let bytes = self.finish()?;
         if std::io::stderr().is_terminal() && path != Path::new(STDOUT) {
-            eprintln!("wrote {}, {}", path.display(), words::bytes(bytes));
+            note!("wrote {}, {}", path.display(), words::bytes(bytes));
         }
         Ok(())
     }

@@ -96,6 +96,7 @@ fn three_shards_are_one_whole() {
     let two = folder.run(&two);
     assert!(two.err.contains("missing: word-count: 4, 7"), "{}", two.err);
     assert_eq!(two.code, Some(2));
+    assert!(two.out.starts_with("not judged: word-count has no result of seeds 4, 7"), "{two:?}");
     assert!(folder.read("two.xml").contains(r#"<error message="no result of seeds 4, 7">"#));
     // The same shard twice adds nothing.
     judged(&folder.run(&["merge", "part-1", "part-1", "--out", "merged-same"]));

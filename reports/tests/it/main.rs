@@ -15,6 +15,7 @@ mod readme;
 mod replay;
 mod run_folders;
 mod shrinking;
+mod signals;
 mod sweeps;
 mod traces;
 mod wording;

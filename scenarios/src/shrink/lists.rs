@@ -3,6 +3,7 @@
 
 use stormglass_sim::time::Instant;
 
+use super::numbers::Topic;
 use super::{Candidate, Shrinker};
 use crate::checkers::finding::Invariant;
 use crate::outcome::RunOutcome;
@@ -17,25 +18,23 @@ const FUTURES: u64 = 32;
 
 /// Settings that say what is claimed, and of what there is how much: they stay, or are shrunk by
 /// number. Tables among them stay as a whole.
-const KEPT: [&str; 17] = [
+const KEPT: [&str; 12] = [
     "name",
     "guarantee",
     "assume",
+    "limits",
     "recovery",
     "checkpoint.mode",
     "topology.name",
     "topology.sinks",
     "topology.parallelism",
-    "input.rate",
-    "input.csv.file",
-    "input.csv.limit",
-    "input.words.count",
-    "input.topic",
-    "input.partitions",
     "cluster.workers",
     "cluster.slots",
     "cluster.coordinators",
 ];
+/// The same for the keys of each topic. Without its limit an input may have no end.
+const KEPT_OF_TOPIC: [&str; 7] =
+    ["rate", "for", "csv", "generator", "words.count", "topic", "partitions"];
 /// Tables whose keys need each other: each goes as a whole.
 const WHOLE: [&str; 4] = ["input.burst", "checkpoint.adaptive", "queries", "operation"];
 
@@ -126,11 +125,15 @@ impl Shrinker<'_> {
     /// Settings whose defaults do as well.
     pub(super) fn settings(&mut self) {
         let progress = self.failure.wanted.invariant == Invariant::Progress;
+        let topics = self.topics();
         let stays = |path: &str| {
+            let of_topic = |topic: &Topic| {
+                KEPT_OF_TOPIC.iter().any(|key| is_below(path, &format!("{}.{key}", topic.key)))
+            };
             // How long recovery may take is what the invariant is about.
             let kept = KEPT.iter().chain(progress.then_some(&"phases.lull"));
             let stores = ["cluster.stores", "store.replication", "operation"];
-            kept.chain(&stores).any(|kept| is_below(path, kept))
+            kept.chain(&stores).any(|kept| is_below(path, kept)) || topics.iter().any(of_topic)
         };
         let whole = |path: String| {
             let table = WHOLE.iter().find(|table| is_below(&path, table));

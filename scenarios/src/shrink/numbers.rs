@@ -11,46 +11,51 @@ use crate::units::{Drawn, Rate, Text as _};
 const GAPS: [Span; 5] =
     [Span::secs(1), Span::secs(2), Span::secs(3), Span::secs(5), Span::secs(10)];
 
-/// The number of records that are read from a topic. How fast they arrive is not for its reader.
-const TOPIC: &str = "input.topic.limit";
-/// So many records nobody needs to count.
+/// A number of records that is small enough to read.
 const FEW: u64 = 20;
+
+/// One topic of the best candidate's input.
+pub(super) struct Topic {
+    /// Path of its table: `input` or `topics.NAME`.
+    pub(super) key: String,
+    /// Path of the key that sets its number of records.
+    count_key: String,
+    records: u64,
+    partitions: u16,
+    /// None if another scenario publishes it.
+    rate: Option<Rate>,
+}
 
 impl Shrinker<'_> {
     /// A shorter input: it ends earlier, everything is done earlier, fewer records arrive.
     pub(super) fn records(&mut self) {
         loop {
             let before = self.accepted;
-            self.shorter();
+            self.topics().iter().for_each(|topic| self.shorter(topic));
             self.earlier();
-            self.thinner();
+            self.topics().iter().for_each(|topic| self.thinner(topic));
             if self.accepted == before {
                 return;
             }
         }
     }
 
-    fn shorter(&mut self) {
-        let (Some(count), Some(path)) = (self.count(), self.count_path()) else { return };
-        self.descend(count, |best, count| {
+    fn shorter(&mut self, topic: &Topic) {
+        self.descend(topic.records, |best, count| {
             let mut next = best.clone();
-            next.text.set(path, count);
+            next.text.set(&topic.count_key, count);
             Some(next)
         });
     }
 
     /// Fewer records in the same time, unless they are few already.
-    fn thinner(&mut self) {
-        let (Some(count), Some(path)) = (self.count(), self.count_path()) else { return };
-        if count <= FEW || path == TOPIC {
-            return;
-        }
-        let Some(rate) = self.scenario().map(|scenario| scenario.input.rate) else { return };
+    fn thinner(&mut self, topic: &Topic) {
+        let Some(rate) = topic.rate.filter(|_| topic.records > FEW) else { return };
         self.descend(rate.records, |best, records| {
             let mut next = best.clone();
-            let less = u128::from(count) * u128::from(records) / u128::from(rate.records);
-            next.text.set(path, u64::try_from(less).ok().filter(|less| *less > 0)?);
-            next.text.set("input.rate", Rate { records, ..rate }.print());
+            let less = u128::from(topic.records) * u128::from(records) / u128::from(rate.records);
+            next.text.set(&topic.count_key, u64::try_from(less).ok().filter(|less| *less > 0)?);
+            next.text.set(&format!("{}.rate", topic.key), Rate { records, ..rate }.print());
             Some(next)
         });
     }
@@ -61,18 +66,18 @@ impl Shrinker<'_> {
             let times = self.best.times();
             let Some(&at) = times.get(number) else { return };
             let before = number.checked_sub(1).map_or(Instant::ZERO, |before| times[before]);
-            let Some(rate) = self.scenario().map(|scenario| scenario.input.rate) else { return };
-            let (count, path) = (self.count(), self.count_path());
+            let topics = self.topics();
             let earlier = GAPS.iter().filter_map(|gap| {
                 let by = at.since(before).as_nanos().checked_sub(gap.as_nanos())?;
                 let by = Some(Span::nanos(by)).filter(|by| *by >= Span::millis(500))?;
                 let mut next = self.best.clone();
                 next.move_from(at, by);
-                if let (Some(count), Some(path)) = (count, path) {
+                for topic in &topics {
+                    let Some(rate) = topic.rate else { continue };
                     let records = u128::from(rate.records) * u128::from(by.as_nanos());
                     let less = records / u128::from(rate.per.as_nanos());
-                    let left = count.saturating_sub(u64::try_from(less).ok()?).max(1);
-                    next.text.set(path, left);
+                    let left = topic.records.saturating_sub(u64::try_from(less).ok()?).max(1);
+                    next.text.set(&topic.count_key, left);
                 }
                 Some(next)
             });
@@ -137,7 +142,9 @@ impl Shrinker<'_> {
                 self.fewer(&format!("topology.parallelism.{name}"), 1, *tasks);
             }
         }
-        self.fewer("input.partitions", 1, setup.scenario.input.partitions);
+        for topic in self.topics() {
+            self.fewer(&format!("{}.partitions", topic.key), 1, topic.partitions);
+        }
     }
 
     /// The least number for a key that does, below the one that it has.
@@ -174,23 +181,25 @@ impl Shrinker<'_> {
         self.first(all);
     }
 
-    /// How many records the scenario asks for.
-    fn count(&self) -> Option<u64> {
-        match self.scenario()?.input.source {
-            InputSource::Words { count, .. } => Some(count),
-            InputSource::Csv { .. } | InputSource::Generator { .. } | InputSource::Topic { .. } => {
-                self.failure.setup(&self.best).ok().map(|setup| setup.log.len())
-            }
-        }
-    }
-
-    fn count_path(&self) -> Option<&'static str> {
-        Some(match self.scenario()?.input.source {
-            InputSource::Words { .. } => "input.words.count",
-            InputSource::Csv { .. } => "input.csv.limit",
-            InputSource::Generator { .. } => "input.generator.limit",
-            InputSource::Topic { .. } => TOPIC,
+    /// The topics of the best candidate, in the order of their partitions in the input log.
+    pub(super) fn topics(&self) -> Vec<Topic> {
+        let Ok(setup) = self.failure.setup(&self.best) else { return Vec::new() };
+        let others = setup.scenario.topics.iter().map(|(name, of)| (format!("topics.{name}"), of));
+        let all = [("input".to_string(), &setup.scenario.input)].into_iter().chain(others);
+        let mut logs = setup.log.partitions.iter();
+        all.map(|(key, input)| {
+            let (count, rate) = match input.source {
+                InputSource::Words { .. } => ("words.count", Some(input.rate)),
+                InputSource::Csv { .. } => ("csv.limit", Some(input.rate)),
+                InputSource::Generator { .. } => ("generator.limit", Some(input.rate)),
+                InputSource::Topic { .. } => ("topic.limit", None),
+            };
+            let (count_key, partitions) = (format!("{key}.{count}"), input.partitions);
+            let own = logs.by_ref().take(partitions.into());
+            let records = own.map(|log| log.records().len() as u64).sum();
+            Topic { key, count_key, records, partitions, rate }
         })
+        .collect()
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Budget;
 use super::ddmin::ddmin;
-use crate::campaign::first;
+use crate::campaign::{Next, first};
 use crate::trial::Failure;
 
 /// The smallest input so far that reproduces a failure.
@@ -22,7 +22,7 @@ pub(super) struct Search<'a, F: Failure> {
     /// Those that do not reproduce it.
     tried: BTreeSet<String>,
     /// Receives the runs, what is being tried, and the best input.
-    progress: &'a mut dyn FnMut(u64, &'static str, &F::Input),
+    progress: &'a mut dyn FnMut(u64, &'static str, &F::Input) -> Next,
 }
 
 impl<'a, F: Failure> Search<'a, F> {
@@ -30,7 +30,7 @@ impl<'a, F: Failure> Search<'a, F> {
         failure: F,
         whole: F::Input,
         budget: Budget,
-        progress: &'a mut dyn FnMut(u64, &'static str, &F::Input),
+        progress: &'a mut dyn FnMut(u64, &'static str, &F::Input) -> Next,
     ) -> Self {
         let (runs, accepted, trying, tried) = (0, 0, "", BTreeSet::new());
         Search { failure, budget, best: whole, runs, accepted, trying, tried, progress }
@@ -38,6 +38,13 @@ impl<'a, F: Failure> Search<'a, F> {
 
     pub(super) fn is_spent(&self) -> bool {
         self.runs >= self.budget.runs
+    }
+
+    /// Reports the progress, and gives up the rest of the budget if the caller says so.
+    fn report(&mut self) {
+        if (self.progress)(self.runs, self.trying, &self.best) == Next::Stop {
+            self.budget.runs = self.runs;
+        }
     }
 
     /// Takes the first candidate that reproduces the failure, and says which it was.
@@ -63,10 +70,10 @@ impl<'a, F: Failure> Search<'a, F> {
             if let Some((at, _, candidate)) = found.map(|found| &now[found]) {
                 self.best = candidate.clone();
                 self.accepted += 1;
-                (self.progress)(self.runs, self.trying, &self.best);
+                self.report();
                 return Some(*at);
             }
-            (self.progress)(self.runs, self.trying, &self.best);
+            self.report();
             rest = later;
         }
         None

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use stormglass_scenarios::campaign::Next;
 use stormglass_scenarios::case::Case;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::Why;
@@ -18,16 +19,19 @@ use stormglass_tests::runs::{scenario, setup};
 
 /// The first failure of a scenario with a planted bug, by what it is known, and its case.
 fn failure(name: &str, bug: &str) -> (Signature, Case) {
-    let scenario = scenario(name, &[]);
+    failure_of(&scenario(name, &[]), bug)
+}
+
+fn failure_of(scenario: &Arc<Scenario>, bug: &str) -> (Signature, Case) {
     for seed in 0..100 {
-        let mut setup = setup(&scenario, seed);
+        let mut setup = setup(scenario, seed);
         setup.bugs = vec![bugs::bug(bug).expect("a planted bug")];
         let outcome = setup.run();
         if let Some(signature) = Signature::of(&outcome) {
-            return (signature, Case::new(&scenario, &outcome).expect("it has a text"));
+            return (signature, Case::new(scenario, &outcome).expect("it has a text"));
         }
     }
-    panic!("no seed of {name} reaches {bug}");
+    panic!("no seed of {} reaches {bug}", scenario.name);
 }
 
 fn shrunk(case: &Case, runs: u64, jobs: usize) -> Shrunk {
@@ -36,9 +40,11 @@ fn shrunk(case: &Case, runs: u64, jobs: usize) -> Shrunk {
     let shrunk = shrink(case, &registry, &catalog::file, budget, &mut |now| {
         assert!(last <= now.runs && now.runs <= runs, "runs are counted");
         last = now.runs;
+        Next::Continue
     });
     let shrunk = shrunk.unwrap_or_else(|problem| panic!("{problem}"));
     assert_eq!(shrunk.shrinkage.runs, last);
+    assert!(shrunk.shrinkage.after.fits(shrunk.shrinkage.before), "{:?}", shrunk.shrinkage);
     shrunk
 }
 
@@ -75,6 +81,31 @@ fn a_case_shrinks_to_the_same_however_many_run_side_by_side() {
     let (one, three) = (shrunk(&case, 12, 1), shrunk(&case, 12, 3));
     assert_eq!(one.case, three.case);
     assert!(one.shrinkage.ended_early);
+}
+
+/// Both generators have no end without their limits.
+#[test]
+fn every_topic_shrinks_and_keeps_its_limit() {
+    let text = r#"
+        name = "two-generators"
+        input = { rate = "100/s", generator = { name = "auctions", limit = 200 } }
+        topics.more = { rate = "100/s", generator = { name = "auctions", limit = 200 } }
+        cluster.workers = 2
+        topology.name = "query"
+        topology.sql = """
+        CREATE TABLE person (id INT, name STRING, state STRING, came TIMESTAMP(3));
+        CREATE TABLE auction (id INT, reserve INT, opened TIMESTAMP(3), ends TIMESTAMP(3),
+            seller INT, category INT) WITH ('topic' = 'more');
+        SELECT id FROM person UNION ALL SELECT id FROM auction
+        """
+    "#;
+    let scenario = Arc::new(Scenario::parse(text, "two.toml").expect("a scenario"));
+    let (_, case) = failure_of(&scenario, "visible-before-complete");
+    let small = shrunk(&case, 300, 1);
+    assert_eq!(small.shrinkage.before.records, 400);
+    assert!(small.shrinkage.after.records <= 4, "{:?}", small.case.scenario);
+    assert_eq!(small.scenario.topics["more"].partitions, 1);
+    assert!(!small.shrinkage.ended_early);
 }
 
 /// A future that does not matter is none of the case's business.

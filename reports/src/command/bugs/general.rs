@@ -15,6 +15,7 @@ use super::{BugsArgs, chosen, prove};
 use crate::cli::{CommandResult, Error, ExitStatus};
 use crate::command::progress::quiet;
 use crate::page::Terminal;
+use crate::stderr::note;
 use crate::text;
 
 /// Interval of progress lines.
@@ -125,14 +126,14 @@ fn fill(
             wrong = log.add(row, times).err();
             if told.elapsed() >= EVERY && !quiet() {
                 told = Instant::now();
-                eprintln!("{}", progress(block, standings));
+                note!("{}", progress(block, standings));
             }
             if wrong.is_some() { Next::Stop } else { Next::Continue }
         },
     );
     block.standings = standings;
     if !quiet() {
-        eprintln!("{}", progress(block, &block.standings));
+        note!("{}", progress(block, &block.standings));
     }
     found?;
     wrong.map_or(Ok(()), Err)

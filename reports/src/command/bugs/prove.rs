@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 use stormglass_scenarios::bugs::worlds::{Source, Worlds};
 use stormglass_scenarios::bugs::{Bug, Plant};
+use stormglass_scenarios::campaign::Next;
 use stormglass_scenarios::case::Case;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::Setup;
@@ -13,6 +14,7 @@ use stormglass_scenarios::topologies::Registry;
 
 use super::page::Found;
 use crate::cli::Error;
+use crate::stderr::note;
 use crate::{files, shell};
 
 /// Maximum number of faults of a case that counts as small.
@@ -59,7 +61,7 @@ pub(super) fn prove(
         let path = folder.join(format!("{}.case.json", bug.name));
         let proof = one(bug, &case, budget, &path)?;
         let verdict = if proof.is_well() { "proved" } else { "NOT PROVED" };
-        eprintln!("{}: {} faults of {}, {verdict}", bug.name, proof.after, proof.before);
+        note!("{}: {} faults of {}, {verdict}", bug.name, proof.after, proof.before);
         proofs.push(proof);
     }
     Ok(proofs)
@@ -80,7 +82,7 @@ fn first<'w>(found: &Found, bug: &Bug, both: [&'w Worlds; 2]) -> Option<(&'w Wor
 fn one(bug: &Bug, case: &Case, budget: Budget, path: &Path) -> Result<Proof, Error> {
     let registry = Registry::default();
     let load = |name: &str| catalog::file(name);
-    let shrunk = shrink::shrink(case, &registry, &load, budget, &mut |_| {})?;
+    let shrunk = shrink::shrink(case, &registry, &load, budget, &mut |_| Next::Continue)?;
     files::write_case(&shrunk.case, path).map_err(Error::unwritable)?;
     let read = files::case(path)?;
     let again = read.setup(&registry, &load)?.run();

@@ -17,6 +17,7 @@ use super::tally::Failure;
 use super::{Done, Of};
 use crate::files::{self, Files};
 use crate::shell;
+use crate::stderr::note;
 
 /// Maximum number of runs for shrinking one failure.
 const MOST_RUNS: u64 = 200;
@@ -76,9 +77,10 @@ impl Explainer<'_> {
                 continue;
             }
             match self.again(done, failure.seed) {
-                Ok((_, outcome)) if outcome.digest.to_string() != failure.digest => eprintln!(
+                Ok((_, outcome)) if outcome.digest.to_string() != failure.digest => note!(
                     "{}: seed {} had another result when it was run again",
-                    done.scenario.name, failure.seed
+                    done.scenario.name,
+                    failure.seed
                 ),
                 Ok((of, outcome)) => {
                     failure.of = Some(of);
@@ -88,7 +90,7 @@ impl Explainer<'_> {
                     }
                     failure.outcome.get_or_insert(outcome);
                 }
-                Err(problem) => eprintln!("{problem}"),
+                Err(problem) => note!("{problem}"),
             }
         }
         let _ = crate::cli::last_panic();
@@ -116,7 +118,7 @@ impl Explainer<'_> {
                 failure.outcome = Some(shrunk.outcome);
                 failure.of = Some((shrunk.scenario, shrunk.topology));
             }
-            Err(problem) => eprintln!("{problem}"),
+            Err(problem) => note!("{problem}"),
         }
     }
 
@@ -130,7 +132,7 @@ impl Explainer<'_> {
         match case.and_then(|case| files::write_case(&case, &path)) {
             Ok(()) => Some(path),
             Err(problem) => {
-                eprintln!("{problem}");
+                note!("{problem}");
                 None
             }
         }

@@ -14,7 +14,7 @@ use super::manifest::{Manifest, Written};
 use super::row::Row;
 use super::{Done, Show};
 use crate::cli::values::{seeds, shard};
-use crate::cli::{CommandResult, Error, ExitStatus, MergeArgs};
+use crate::cli::{CommandResult, Error, MergeArgs};
 use crate::command::folder::{self, End, Folder, Manifest as _};
 use crate::command::sweep::merge as sweep;
 use crate::files::Files;
@@ -87,9 +87,6 @@ pub fn merge(args: &MergeArgs, registry: &Registry) -> Result<CommandResult, Err
     let missing = done.iter().filter(|done| !done.tally.missing.is_empty());
     for Done { tally, .. } in missing {
         answer.notes.push_str(&format!("missing: {}: {}\n", tally.scenario, tally.missing));
-        if answer.exit == ExitStatus::Holds {
-            answer.exit = ExitStatus::CouldNotJudge;
-        }
     }
     if done.iter().all(|done| done.tally.missing.is_empty()) {
         merged.end(whole.limited.unwrap_or(End::Complete))?;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use stormglass_sim::time::Span;
 
 use super::{Done, tally};
+use crate::cli::ExitStatus;
 use crate::failure;
 use crate::page::{Align, Style, Table, Terminal, labelled};
 use crate::summary::Report;
@@ -26,12 +27,12 @@ const REASONS: usize = 3;
 
 pub(super) fn page(
     done: &[Done],
-    stopped: Option<&str>,
+    (stopped, exit): (Option<&str>, ExitStatus),
     coverage: bool,
     terminal: Terminal,
 ) -> String {
     let tallies: Vec<&Tally> = done.iter().map(|done| &done.tally).collect();
-    let mut out = summary(&tallies, stopped, terminal);
+    let mut out = summary(&tallies, stopped, exit, terminal);
     if coverage {
         for tally in tallies {
             out.push('\n');
@@ -59,8 +60,13 @@ pub(super) fn page(
 }
 
 /// The verdict, the scenarios, planted bugs, and why runs were not judged.
-fn summary(tallies: &[&Tally], stopped: Option<&str>, terminal: Terminal) -> String {
-    let mut out = verdict(tallies, stopped, terminal);
+fn summary(
+    tallies: &[&Tally],
+    stopped: Option<&str>,
+    exit: ExitStatus,
+    terminal: Terminal,
+) -> String {
+    let mut out = verdict(tallies, stopped, exit, terminal);
     let well = |tally: &&&Tally| tally.holds == tally.runs && tally.runs > 0;
     let shown: Vec<&Tally> = match tallies.len() > FEW {
         true => tallies.iter().filter(|tally| !well(tally)).copied().collect(),
@@ -104,7 +110,12 @@ fn summary(tallies: &[&Tally], stopped: Option<&str>, terminal: Terminal) -> Str
 }
 
 /// The result of all runs in a line.
-fn verdict(tallies: &[&Tally], stopped: Option<&str>, terminal: Terminal) -> String {
+fn verdict(
+    tallies: &[&Tally],
+    stopped: Option<&str>,
+    exit: ExitStatus,
+    terminal: Terminal,
+) -> String {
     let sum = |of: &dyn Fn(&Tally) -> u64| tallies.iter().map(|tally| of(tally)).sum::<u64>();
     let (runs, broken) = (sum(&|tally| tally.runs), sum(&|tally| tally.broken));
     let unjudged = sum(&|tally| tally.could_not_judge);
@@ -113,11 +124,21 @@ fn verdict(tallies: &[&Tally], stopped: Option<&str>, terminal: Terminal) -> Str
         many => format!("{} of {} scenarios", plural(runs, "run"), many.len()),
     };
     let faults = percent(sum(&|tally| tally.disturbed), runs);
-    let (style, name, text) = match (runs, broken, unjudged) {
-        (0, ..) => (Style::Yellow, "not judged", "nothing ran".to_string()),
-        (_, 0, 0) => (Style::Green, "holds", format!("{of}, {faults} of them with faults")),
-        (_, 0, _) => (Style::Yellow, "not judged", format!("{} of {of}", count(unjudged))),
-        _ => (Style::Red, "broken", format!("{} of {of}", count(broken))),
+    let missing = tallies.iter().find(|tally| !tally.missing.is_empty());
+    let (style, name, text) = match (exit, missing) {
+        (ExitStatus::Broken, _) => (Style::Red, "broken", format!("{} of {of}", count(broken))),
+        (ExitStatus::Holds, _) => {
+            let others = match unjudged {
+                0 => String::new(),
+                _ => format!("; {} not judged, within --max-unjudged", count(unjudged)),
+            };
+            (Style::Green, "holds", format!("{of}, {faults} of them with faults{others}"))
+        }
+        (_, Some(Tally { scenario, missing, .. })) => {
+            (Style::Yellow, "not judged", format!("{scenario} has no result of seeds {missing}"))
+        }
+        _ if runs == 0 => (Style::Yellow, "not judged", "nothing ran".to_string()),
+        _ => (Style::Yellow, "not judged", format!("{} of {of}", count(unjudged))),
     };
     let wanted = sum(&|tally| tally.wanted);
     let stopped = stopped.map_or(String::new(), |why| {

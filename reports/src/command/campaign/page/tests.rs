@@ -1,7 +1,9 @@
 use stormglass_scenarios::outcome::Cause;
 use stormglass_scenarios::scenario::{Moment, ProtocolRole, Scenario};
+use stormglass_scenarios::units::Share;
 
 use super::*;
+use crate::command::campaign::exit;
 use crate::command::campaign::row::Struck;
 use crate::command::campaign::tally::{Doubt, Strikes};
 
@@ -66,7 +68,8 @@ fn a_campaign_on_a_page() {
     (0..3).for_each(|_| calm.effective_faults.add(0));
     let tallies = [&tally(), &calm];
     let parts = tallies.map(|tally| scenario(tally, Terminal::NONE)).join("\n");
-    let page = format!("{}\n{parts}", summary(&tallies, None, Terminal::NONE));
+    let page =
+        format!("{}\n{parts}", summary(&tallies, None, exit(&tallies, Share(0)), Terminal::NONE));
     for line in page.lines() {
         assert!(line.chars().count() <= crate::page::WIDTH, "{line}");
         assert_eq!(line, line.trim_end(), "blanks at the end");
@@ -87,12 +90,12 @@ fn a_campaign_that_holds_is_short() {
     (holds.runs, holds.holds, holds.disturbed, holds.wanted) = (60, 60, 58, 100_000);
     holds.planted.insert("shared-counter".to_string(), Planted { reached: 10, caught: 0 });
     let many = [&holds; 22];
-    insta::assert_snapshot!(summary(&many, Some("stopped by the time limit"), Terminal::NONE), @"
+    insta::assert_snapshot!(summary(&many, Some("stopped by the time limit"), exit(&many, Share(0)), Terminal::NONE), @"
     holds: 1,320 runs of 22 scenarios, 96.7% of them with faults
     1,320 of 2,200,000 seeds, stopped by the time limit
     planted shared-counter: reached in 220 of 1,320 runs, caught in none
     ");
-    insta::assert_snapshot!(summary(&many[..1], None, Terminal::NONE), @"
+    insta::assert_snapshot!(summary(&many[..1], None, exit(&many[..1], Share(0)), Terminal::NONE), @"
     holds: 60 runs of calm, 96.7% of them with faults
 
     scenario  runs  holds  broken  not judged  with faults  faults per run (median)

@@ -1,0 +1,18 @@
+//! Standard error. A failed write is ignored: there is no place left to report it.
+
+use std::fmt::Arguments;
+use std::io::Write;
+
+/// Writes text to standard error.
+pub(crate) fn write(text: Arguments<'_>) {
+    let _ = std::io::stderr().lock().write_fmt(text);
+}
+
+/// Writes a line to standard error, with the arguments of `format!`.
+macro_rules! note {
+    ($($argument:tt)*) => {
+        $crate::stderr::write(format_args!("{}\n", format_args!($($argument)*)))
+    };
+}
+
+pub(crate) use note;

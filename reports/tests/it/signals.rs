@@ -1,0 +1,42 @@
+//! Signals end a command in the middle of a run, and closed pipes are no error.
+#![cfg(unix)]
+
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use crate::program::{Folder, PROGRAM};
+
+/// A run of this scenario takes days.
+const ENDLESS: &str = r#"
+name = "endless"
+topology.name = "word-count"
+input = { rate = "1/min", words = { count = 100_000 } }
+cluster.heartbeat-interval = "1ms"
+limits.events = 1_000_000_000_000
+"#;
+
+#[test]
+fn a_signal_does_not_wait_for_the_runs_in_progress() {
+    let folder = Folder::new("signals");
+    folder.write("endless.toml", ENDLESS);
+    let mut child = folder.spawn(&["campaign", "endless.toml", "--jobs=1", "--resume=out"]);
+    while !std::fs::exists(folder.path("out/campaign.json")).unwrap() {
+        std::thread::sleep(Duration::from_millis(5));
+    }
+    std::thread::sleep(Duration::from_millis(300));
+    assert_eq!(folder.shell(&format!("kill -TERM {}", child.id())).err, "");
+    // A signal that comes before the campaign listens ends the process by its default action.
+    assert!(matches!(child.wait().unwrap().code(), Some(143) | None));
+}
+
+#[test]
+fn closed_pipes_do_not_change_the_exit_code() {
+    for (arguments, code) in [(&["run", "nosuch"][..], 64), (&["list"], 0), (&["--help"], 0)] {
+        let (reader, writer) = std::io::pipe().unwrap();
+        drop(reader);
+        let mut command = Command::new(PROGRAM);
+        command.args(arguments).stdin(Stdio::null());
+        let status = command.stdout(writer.try_clone().unwrap()).stderr(writer).status().unwrap();
+        assert_eq!(status.code(), Some(code), "{arguments:?}");
+    }
+}
