@@ -1,12 +1,29 @@
-# A campaign on every push: four machines run seeds derived from the commit for ten minutes each.
+# A campaign on every push and every night: four machines run seeds derived from the commit or from
+# the date, for ten minutes each.
 # The last job merges their results, shows the summary on the page of the workflow, and fails if an
 # invariant is broken.
 name: campaign
-on: [push]
+on:
+  push:
+  schedule:
+    - cron: "0 2 * * *"
 env:
-  PROGRAM: target/campaign/stormglass
+  # The name of your crate, and its scenarios. For the engine itself: stormglass; swarm reference.
+  PROGRAM: target/campaign/parcels
+  SCENARIOS: scenarios/*.toml
 jobs:
+  seeds:
+    runs-on: ubuntu-latest
+    outputs:
+      first: ${{ steps.choose.outputs.first }}
+    steps:
+      - id: choose
+        run: |
+          first=commit:$GITHUB_SHA
+          if [ "$GITHUB_EVENT_NAME" = schedule ]; then first=day:$(date -u +%F); fi
+          echo "first=$first" >> "$GITHUB_OUTPUT"
   shard:
+    needs: seeds
     runs-on: ubuntu-latest
     strategy:
       fail-fast: false
@@ -18,8 +35,8 @@ jobs:
       - run: cargo build --profile campaign
       # 1 (broken) and 2 (not judged) are results: the last job reports them.
       - run: >
-          $PROGRAM campaign swarm reference
-          --seeds commit:${{ github.sha }}+100000 --shard ${{ matrix.shard }}/4
+          $PROGRAM campaign $SCENARIOS
+          --seeds ${{ needs.seeds.outputs.first }}+100000 --shard ${{ matrix.shard }}/4
           --time-limit 10m --max-fail 20 --no-shrink --out shard-${{ matrix.shard }}
           || [ $? -le 2 ]
       - uses: actions/upload-artifact@v4

@@ -1,7 +1,12 @@
 # A campaign on every push: four jobs run seeds derived from the commit for ten minutes each. The
 # last job merges their results; GitLab shows them in the merge request and in the tests of the
-# pipeline.
+# pipeline. A scheduled pipeline, such as a nightly one, runs seeds derived from its date.
 stages: [campaign, report]
+
+variables:
+  # The name of your crate, and its scenarios. For the engine itself: stormglass; swarm reference.
+  PROGRAM: target/campaign/parcels
+  SCENARIOS: scenarios/*.toml
 
 .program:
   image: rust:1.95
@@ -16,10 +21,12 @@ shard:
   stage: campaign
   parallel: 4
   script:
+    - first=commit:$CI_COMMIT_SHA
+    - if [ "$CI_PIPELINE_SOURCE" = schedule ]; then first=day:${CI_PIPELINE_CREATED_AT%T*}; fi
     # 1 (broken) and 2 (not judged) are results: the last job reports them.
     - >
-      target/campaign/stormglass campaign swarm reference
-      --seeds commit:$CI_COMMIT_SHA+100000 --shard $CI_NODE_INDEX/$CI_NODE_TOTAL
+      $PROGRAM campaign $SCENARIOS
+      --seeds $first+100000 --shard $CI_NODE_INDEX/$CI_NODE_TOTAL
       --time-limit 10m --max-fail 20 --no-shrink --out shard-$CI_NODE_INDEX
       || [ $? -le 2 ]
   artifacts:
@@ -31,7 +38,7 @@ merge:
   stage: report
   when: always
   script:
-    - target/campaign/stormglass merge shard-* --out whole --junit junit.xml
+    - $PROGRAM merge shard-* --out whole --junit junit.xml
   artifacts:
     when: always
     paths: [whole]

@@ -1,6 +1,6 @@
 # A campaign as an Indexed Job: eight pods run a shard each into a shared volume. A pod that is
 # evicted resumes where it was stopped, because `--resume` also starts a new folder. The image has
-# the program `stormglass` in its path, e.g. built by `cargo build --profile campaign`.
+# your crate's program in its path as `stormglass`, built by `cargo build --profile campaign`.
 # Afterwards, where the volume is mounted:
 #
 #     stormglass merge /campaign/shard-* --out /campaign/whole --junit /campaign/junit.xml
@@ -27,12 +27,15 @@ spec:
       containers:
         - name: stormglass
           image: registry.example/stormglass:latest
+          env:
+            # Files in the image. For the engine itself: swarm reference.
+            - { name: SCENARIOS, value: "scenarios/*.toml" }
           command: [sh, -c]
           args:
             - |
               # The shell must not keep the signal of an eviction to itself.
               trap 'kill -TERM $child; wait $child; exit 143' TERM
-              stormglass campaign swarm reference --seeds 0..100000 \
+              stormglass campaign $SCENARIOS --seeds 0..100000 \
                 --shard $((JOB_COMPLETION_INDEX + 1))/8 \
                 --resume /campaign/shard-$JOB_COMPLETION_INDEX &
               child=$!

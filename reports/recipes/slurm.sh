@@ -5,6 +5,7 @@
 #     sbatch --dependency=afterany:$array --wrap \
 #         'stormglass merge campaign/shard-* --out campaign/whole'
 #
+# Set STORMGLASS to your crate's program, and SCENARIOS to its scenarios.
 # A task that is preempted is queued again, and resumes where it was stopped.
 #SBATCH --job-name=stormglass
 #SBATCH --array=1-8
@@ -13,7 +14,7 @@
 #SBATCH --open-mode=append
 #SBATCH --output=stormglass-%a.log
 
-${STORMGLASS:-stormglass} campaign ${SCENARIOS:-swarm reference} --seeds "${SEEDS:-0..100000}" \
+${STORMGLASS:-stormglass} campaign ${SCENARIOS:-scenarios/*.toml} --seeds "${SEEDS:-0..100000}" \
     --jobs "${SLURM_CPUS_PER_TASK:-1}" \
     --shard "$SLURM_ARRAY_TASK_ID/$SLURM_ARRAY_TASK_COUNT" \
     --resume "campaign/shard-$SLURM_ARRAY_TASK_ID"

@@ -78,11 +78,15 @@ impl Folder {
         command.spawn().unwrap()
     }
 
-    /// Runs a line in a shell, with the program in the place of `cargo run --release --`.
+    /// Runs a line in a shell, with the program in the place of `stormglass` and of `cargo run
+    /// --release --`. The exit code is that of the program, also within a pipe.
     pub(crate) fn shell(&self, line: &str) -> Ended {
-        let program = format!("'{PROGRAM}'");
-        let line = line.replace("cargo run --release --", &program);
-        self.end(Command::new("sh").args(["-c", &line]))
+        let line = line.replace("cargo run --release --", "stormglass");
+        let script = format!(
+            "stormglass() {{ '{PROGRAM}' \"$@\"; echo $? > .exit-code; }}\n\
+             echo 0 > .exit-code\n{line}\nexit $(cat .exit-code)"
+        );
+        self.end(Command::new("sh").args(["-c", &script]))
     }
 
     fn end(&self, command: &mut Command) -> Ended {

@@ -2,8 +2,11 @@
 //! `UPDATE_README=1 cargo test -p stormglass --test it readme`.
 //!
 //! In a `console` block, a line that starts with `$ ` is a command, and the lines up to the next
-//! one are its standard output. A `toml` block is a scenario, or a part of one. A `rust` block is a
-//! part of the example `parcels`, which has tests of its own.
+//! one are its standard output, which must not be empty. Their last line states the exit code of
+//! the program: `# exit code 1`. A refresh never changes that line.
+//!
+//! A `toml` block is a scenario, or a part of one. A `rust` block is a part of the example
+//! `parcels`, which has tests of its own.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -52,25 +55,46 @@ fn blocks<'a>(page: &'a str, language: &str) -> Vec<(usize, &'a str)> {
         .collect()
 }
 
-/// A page with the present output of its commands.
-fn refreshed(page: &str, folder: &Folder) -> String {
-    let (mut out, mut inside, mut skips) = (String::new(), false, false);
-    for line in page.lines() {
+/// Begins the line that states the exit code of a command.
+const EXIT_CODE: &str = "# exit code ";
+
+/// A page with the present output of its commands, and the commands that have no output or another
+/// exit code than the page states.
+fn refreshed(page: &str, folder: &Folder) -> (String, Vec<String>) {
+    let (mut out, mut dead, mut inside) = (String::new(), Vec::new(), false);
+    let mut lines = page.lines().peekable();
+    while let Some(line) = lines.next() {
+        out += &format!("{line}\n");
         if line.starts_with("```") {
             inside = line == "```console";
-            skips = false;
         }
-        let command = line.strip_prefix("$ ").filter(|_| inside);
-        if command.is_some() || !skips {
-            out.push_str(line);
-            out.push('\n');
-        }
-        if let Some(command) = command {
-            skips = true;
-            out.push_str(&folder.shell(command).out);
+        let Some(command) = line.strip_prefix("$ ").filter(|_| inside) else { continue };
+        let is_output = |line: &&str| !line.starts_with("$ ") && !line.starts_with("```");
+        let last = std::iter::from_fn(|| lines.next_if(is_output)).last();
+        let stated = last.filter(|line| line.starts_with(EXIT_CODE));
+        let ended = folder.shell(command);
+        out += &ended.out;
+        out.extend(stated.map(|line| format!("{line}\n")));
+        let actual = format!("{EXIT_CODE}{}", ended.code.expect("no signal was sent"));
+        if ended.out.trim().is_empty() {
+            dead.push(format!("`{command}` has no output\n{}", ended.err));
+        } else if stated != Some(&actual) {
+            let stated = stated.unwrap_or("no exit code");
+            dead.push(format!("`{command}` ends with `{actual}`; the page has `{stated}`"));
         }
     }
-    out
+    (out, dead)
+}
+
+#[test]
+fn a_dead_example_is_noticed() {
+    let folder = Folder::new("readme-dead");
+    let dead = |block: &str| refreshed(&format!("```console\n{block}\n```\n"), &folder).1.len();
+    assert_eq!(dead("$ stormglass list | head -n 1\n# exit code 0"), 0);
+    assert_eq!(dead("$ stormglass list | head -n 1"), 1);
+    assert_eq!(dead("$ stormglass list | head -n 1\n# exit code 1"), 1);
+    assert_eq!(dead("$ stormglass list | sed -n '/^Broken/p'\n# exit code 0"), 1);
+    assert_eq!(dead("$ stormglass nothing 2>&1 | head -n 1\n# exit code 0"), 1);
 }
 
 #[test]
@@ -79,7 +103,8 @@ fn readme_and_guide_show_the_output_of_the_program() {
     for path in pages() {
         let name = path.file_name().unwrap().to_string_lossy();
         let page = std::fs::read_to_string(&path).unwrap();
-        let now = refreshed(&page, &Folder::new(&format!("readme-{name}")));
+        let (now, dead) = refreshed(&page, &Folder::new(&format!("readme-{name}")));
+        complaints.extend(dead.iter().map(|what| format!("{name}: {what}\n")));
         if std::env::var_os("UPDATE_README").is_some() {
             std::fs::write(&path, &now).unwrap();
         } else if page != now {
