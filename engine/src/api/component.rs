@@ -235,6 +235,12 @@ pub trait Spout: SpoutClone + fmt::Debug + Send + Sync {
     /// An error restarts the worker, which then reads the record again: skip records that cannot be
     /// parsed, or emit them on a stream of their own.
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome;
+    /// The key that a producer would give a record with this text, if its order matters. Records of
+    /// a file or a generator with the same key go to the same partition. By default there is none,
+    /// and records go to the partitions in turn.
+    fn record_key(&self, _text: &str) -> Option<Vec<Value>> {
+        None
+    }
     /// The tuple tree of a record is complete (at-least-once mode).
     fn ack(&mut self, _root: Root) {}
     /// The tuple tree of a record failed or timed out (at-least-once mode).

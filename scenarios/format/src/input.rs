@@ -1,9 +1,10 @@
 //! Inputs: the records of a run, made or read, each with its arrival.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use smol_str::SmolStr;
-use stormglass_engine::api::component::Record;
+use stormglass_engine::api::component::{Record, Spout};
 use stormglass_engine::model::ids::{Partition, Root};
 use stormglass_engine::model::log::InputLog;
 use stormglass_sim::draw::{RandomStream, Rng};
@@ -38,10 +39,11 @@ impl Scenario {
     /// If a file is missing or holds no row.
     pub fn input(&self, seed: u64, loader: &Loader<'_>) -> Result<InputLog, Problem> {
         let registry = Registry::default();
-        self.records("input", &self.input, &registry, seed, loader)
+        self.records("input", &self.input, &[], &registry, seed, loader)
     }
 
-    /// The records of one topic, whose settings stand under this key.
+    /// The records of one topic, whose settings stand under this key. `readers` are the spouts that
+    /// read it: records to which they give the same key go to the same partition.
     ///
     /// # Errors
     /// As [`Scenario::input`].
@@ -49,11 +51,12 @@ impl Scenario {
         &self,
         key: &str,
         input: &InputSettings,
+        readers: &[&dyn Spout],
         registry: &Registry,
         seed: u64,
         loader: &Loader<'_>,
     ) -> Result<InputLog, Problem> {
-        build(input, registry, seed, loader).map_err(|problem| {
+        build(input, readers, registry, seed, loader).map_err(|problem| {
             let path = match &input.source {
                 InputSource::Generator { .. } => "generator.name",
                 _ => "csv.file",
@@ -70,6 +73,7 @@ impl Scenario {
 /// If a file cannot be read or holds no row.
 fn build(
     input: &InputSettings,
+    readers: &[&dyn Spout],
     registry: &Registry,
     seed: u64,
     loader: &Loader<'_>,
@@ -85,7 +89,7 @@ fn build(
             let limit =
                 limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
             let mut rows = lines.take(limit);
-            let log = spread(input, seed, text.len() / 32, |_, _, text| {
+            let log = spread(input, readers, seed, text.len() / 32, |_, _, text| {
                 *text = rows.next()?.into();
                 Some(())
             });
@@ -107,7 +111,7 @@ fn build(
                 text.clone_from(&words[rank as usize]);
                 Some(())
             };
-            Ok(spread(input, seed, usize::try_from(*count).unwrap_or_default(), drawn))
+            Ok(spread(input, readers, seed, usize::try_from(*count).unwrap_or_default(), drawn))
         }
         InputSource::Generator { name, limit } => {
             let Some(make) = registry.generator(name) else {
@@ -122,7 +126,7 @@ fn build(
                 *text = make(seed, at)?.into();
                 Some(())
             };
-            let log = spread(input, seed, 0, made);
+            let log = spread(input, readers, seed, 0, made);
             if log.is_empty() || log.len() > MOST_RECORDS {
                 let what = if log.is_empty() { "makes no record" } else { "does not end" };
                 let problem = Problem::new("", format!("generator `{name}` {what}"));
@@ -159,10 +163,12 @@ pub fn arrival(rate: Rate, i: u64) -> Instant {
 }
 
 /// Deals records out to the partitions. `next` writes the text of each, given the nanosecond of its
-/// arrival and its place. A partition ends when there is no text for it.
+/// arrival and its place. A partition ends when there is no text for it. A record with a key goes
+/// to the partition in which the first record with that key lies.
 #[inline(never)]
 fn spread(
     input: &InputSettings,
+    readers: &[&dyn Spout],
     seed: u64,
     hint: usize,
     mut next: impl FnMut(u64, Root, &mut SmolStr) -> Option<()>,
@@ -174,17 +180,23 @@ fn spread(
     let mut poison = input.poison.map(|share| Poison::new(share, seed));
     let mut turns = Turns::new(partitions, &input.shares);
     let until = input.lasting.map_or(u64::MAX, Span::as_nanos);
+    // By partition: the number of its turns so far.
+    let mut dealt = vec![0_u64; partitions];
+    let mut homes = BTreeMap::new();
     while let Some(partition) = turns.next() {
-        let nanos = arrivals.next();
-        let log = &mut logs[partition];
-        let place = Root::new(Partition(partition as u16), log.len() as u64);
-        let record = log.push_mut(Record { arrival: Instant(nanos), text: SmolStr::default() });
-        if next(nanos, place, &mut record.text).is_none() || nanos > until {
-            log.pop();
+        let (nanos, mut text) = (arrivals.next(), SmolStr::default());
+        let place = Root::new(Partition(partition as u16), dealt[partition]);
+        if next(nanos, place, &mut text).is_none() || nanos > until {
             turns.end(partition);
-        } else if let Some(poison) = &mut poison {
-            poison.spoil(&mut record.text);
+            continue;
         }
+        dealt[partition] += 1;
+        let key = (0..).zip(readers).find_map(|(at, spout)| Some((at, spout.record_key(&text)?)));
+        let home = key.map_or(partition, |key: (u32, _)| *homes.entry(key).or_insert(partition));
+        if let Some(poison) = &mut poison {
+            poison.spoil(&mut text);
+        }
+        logs[home].push(Record { arrival: Instant(nanos), text });
     }
     let log = match input.repeats {
         None => InputLog::new(logs),

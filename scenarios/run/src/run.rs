@@ -122,8 +122,8 @@ impl Setup {
         loader: &Loader<'_>,
         seed: u64,
     ) -> Result<Setup, Problem> {
-        Setup::make(scenario, registry, seed, |scenario| {
-            let input = upstream::input(scenario, registry, seed, loader, &[])?;
+        Setup::make(scenario, registry, seed, |scenario, topology| {
+            let input = upstream::input(scenario, topology, registry, seed, loader, &[])?;
             let plan = generate::plan(scenario, seed, input::duration(&input.0))?;
             Ok((input, plan))
         })?
@@ -141,7 +141,7 @@ impl Setup {
         seed: u64,
         savepoint: &Arc<Savepoint>,
     ) -> Result<Setup, Problem> {
-        let setup = Setup::make(scenario, registry, seed, |scenario| {
+        let setup = Setup::make(scenario, registry, seed, |scenario, _| {
             let log = savepoint.log.clone();
             let plan = generate::plan(scenario, seed, input::duration(&log))?;
             Ok(((log, None), plan))
@@ -171,8 +171,8 @@ impl Setup {
         if scenario.operations.is_empty() {
             scenario.operations = plan.stated_operations();
         }
-        Setup::make(&scenario, registry, plan.seed, |scenario| {
-            Ok((upstream::input(scenario, registry, plan.seed, loader, &[])?, plan))
+        Setup::make(&scenario, registry, plan.seed, |scenario, topology| {
+            Ok((upstream::input(scenario, topology, registry, plan.seed, loader, &[])?, plan))
         })?
         .with_submissions(registry, loader)
     }
@@ -182,12 +182,12 @@ impl Setup {
         scenario: &Scenario,
         registry: &Registry,
         seed: u64,
-        input: impl FnOnce(&Scenario) -> Result<(upstream::Input, Plan), Problem>,
+        input: impl FnOnce(&Scenario, &Topology) -> Result<(upstream::Input, Plan), Problem>,
     ) -> Result<Setup, Problem> {
         scenario.check()?;
         let scenario = Arc::new(scenario.drawn(seed));
         let topology = scenario.topology(registry)?;
-        let ((log, topic), plan) = input(&scenario)?;
+        let ((log, topic), plan) = input(&scenario, &topology)?;
         let from = match scenario.rescaled_from.is_empty() {
             true => None,
             false => durable::predecessor(&scenario, registry, &log, seed)?,

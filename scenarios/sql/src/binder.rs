@@ -3,11 +3,12 @@
 use stormglass_engine::api::value::Value;
 use stormglass_sim::settings::{Mistake, suggest};
 
+use crate::aggregate::Aggregate;
 use crate::calendar::{DAY, Unit};
 use crate::expression::{EQUAL, Expression, Node, Operation};
 use crate::relation::{Column, Role};
 use crate::syntax::{Expr, Function, Ident, Place, Syntax, mistake};
-use crate::types::{Arithmetic, SqlType};
+use crate::types::{Arithmetic, DIGITS, SqlType};
 use crate::{cast, decimal, functions};
 
 /// The columns that an expression can name, each with its table.
@@ -45,6 +46,15 @@ const CHANGES: &str = "is not supported: it gives something else in each run";
 /// The remedy where two types do not fit.
 const CAST: &str = "use CAST(... AS ...)";
 
+const UNITS: &str = "units are SECOND, MINUTE, HOUR, DAY, WEEK, MONTH, QUARTER and YEAR";
+
+/// Maximum length of an interval in years, as in Flink.
+const MOST_YEARS: i64 = 10_000;
+
+/// Maximum delay of a watermark and duration of a pattern in milliseconds: a hundred years. The
+/// engine counts them in nanoseconds.
+pub(crate) const LONGEST_WAIT: i64 = 36_525 * DAY;
+
 impl Scope {
     /// The place of a column, or why there is none.
     fn find(&self, table: Option<&str>, name: &str) -> Result<Option<usize>, String> {
@@ -64,6 +74,10 @@ impl Binder<'_> {
         let [before @ .., last] = parts else {
             return Err(mistake(place, "a name is missing", "write the name of a column"));
         };
+        if before.len() > 1 {
+            let message = "a column has one name before it: that of its table";
+            return Err(mistake(place, message, format!("write TABLE.{}", last.name)));
+        }
         let (last, table) = (&last.name, before.last().map(|table| table.name.as_str()));
         let find = |scope: &Scope| {
             let help = format!("name the table, too: TABLE.{last}");
@@ -80,7 +94,18 @@ impl Binder<'_> {
         if CHANGING.contains(&last.to_ascii_uppercase().as_str()) {
             return Err(mistake(place, format!("{last} {CHANGES}"), "use event time"));
         }
-        let names = self.scope.0.iter().map(|(_, column)| column.name.as_str());
+        let columns = self.scope.0.iter().chain(self.outer.iter().flat_map(|outer| &outer.0));
+        let mut tables: Vec<&str> = columns.filter_map(|(table, _)| table.as_deref()).collect();
+        tables.dedup();
+        if let Some(table) = table.filter(|table| !tables.contains(table)) {
+            let help = match tables.is_empty() {
+                true => format!("write `{last}` alone"),
+                false => suggest(table, tables, "tables"),
+            };
+            return Err(mistake(place, format!("there is no table `{table}` here"), help));
+        }
+        let own = |(of, _): &&(Option<String>, Column)| table.is_none() || of.as_deref() == table;
+        let names = self.scope.0.iter().filter(own).map(|(_, column)| column.name.as_str());
         let names: Vec<&str> = names.filter(|name| !name.is_empty()).collect();
         let help = suggest(last, names, "columns");
         Err(mistake(place, format!("unknown column `{last}`"), help))
@@ -88,7 +113,8 @@ impl Binder<'_> {
 
     /// The role of the column that an expression names.
     pub(crate) fn role(&self, of: &Expression) -> Role {
-        of.as_column().map_or(Role::Plain, |at| self.scope.0[at].1.role)
+        let column = of.as_column().and_then(|at| self.scope.0.get(at));
+        column.map_or(Role::Plain, |(_, column)| column.role)
     }
 
     fn all(&self, all: &[Expr]) -> Result<Vec<Expression>, Mistake> {
@@ -97,9 +123,13 @@ impl Binder<'_> {
 
     /// Reads an expression.
     pub(crate) fn read(&self, expr: &Expr) -> Result<Expression, Mistake> {
-        if let Some(answer) = (self.special)(expr) {
-            return answer;
+        match (self.special)(expr) {
+            Some(answer) => answer,
+            None => folded(self.bind(expr)?, &expr.place),
         }
+    }
+
+    fn bind(&self, expr: &Expr) -> Result<Expression, Mistake> {
         let place = &expr.place;
         let test = |operation, of| Ok(Expression::test(operation, of));
         match &expr.what {
@@ -121,8 +151,15 @@ impl Binder<'_> {
             Syntax::Interval(text, unit) => interval(text, unit, place),
             Syntax::Not(of) => test(Operation::Not, vec![self.condition(of)?]),
             Syntax::Negative(of) => {
+                if let Syntax::Number(text) = &of.what {
+                    return number(&format!("-{text}"), place);
+                }
                 let of = self.read(of)?;
                 let ty = of.ty;
+                let is_length = matches!(ty, SqlType::Interval | SqlType::Months);
+                if !(ty.is_number() || is_length || ty == SqlType::Null) {
+                    return Err(mistake(place, format!("{ty} has no sign"), CAST));
+                }
                 Ok(Expression::call(Operation::Negate, vec![of], ty))
             }
             Syntax::And(both) | Syntax::Or(both) => {
@@ -141,7 +178,13 @@ impl Binder<'_> {
             }
             Syntax::IsNull(of) => test(Operation::IsNull, vec![self.read(of)?]),
             Syntax::Is(what, of) => test(Operation::Is(*what), vec![self.condition(of)?]),
-            Syntax::Like(all) => test(Operation::Like, self.all(all)?),
+            Syntax::Like(all) => {
+                let all = self.all(all)?;
+                match all.iter().find(|one| !one.ty.is_text() && one.ty != SqlType::Null) {
+                    Some(one) => Err(mistake(place, format!("LIKE cannot take {}", one.ty), CAST)),
+                    None => test(Operation::Like, all),
+                }
+            }
             Syntax::Between(all) => {
                 let [of, low, high] = &**all;
                 let at_least = Operation::Compare([false, true, true]);
@@ -230,7 +273,13 @@ impl Binder<'_> {
                 }
             };
         }
-        Ok(all.into_iter().map(|one| one.cast(ty)).collect())
+        // A literal keeps the digits of its seconds.
+        let ty = match ty {
+            SqlType::Timestamp(..3) if all.iter().any(is_text) => SqlType::Timestamp(3),
+            SqlType::TimestampLtz(..3) if all.iter().any(is_text) => SqlType::TimestampLtz(3),
+            ty => ty,
+        };
+        all.into_iter().map(|one| folded(one.cast(ty), place)).collect()
     }
 
     /// Conditions with their results, and the last result, in one type.
@@ -295,45 +344,62 @@ impl Binder<'_> {
         let name = call.name.name.to_ascii_uppercase();
         let refuse =
             |message: &str, help: &str| Err(mistake(place, format!("{name} {message}"), help));
+        if let Some((function, ..)) = Aggregate::find(&name) {
+            return match (&call.over, function.is_ranking()) {
+                (Some(_), _) => refuse(
+                    "with OVER cannot stand here",
+                    "select it in a query below, and use its column",
+                ),
+                (None, true) => refuse("needs OVER", "add OVER (ORDER BY ...)"),
+                (None, false) => refuse(
+                    "is an aggregate and cannot stand here",
+                    "aggregates stand in SELECT, HAVING and ORDER BY, and are not nested",
+                ),
+            };
+        }
         if call.over.is_some() || call.filter.is_some() || call.distinct {
             return refuse("is not an aggregate function", "remove OVER, FILTER and DISTINCT");
         }
         let unit = |of: &Expr| match &of.what {
-            Syntax::Name(parts) => parts.first().and_then(|unit| Unit::parse(&unit.name)),
+            Syntax::Name(parts) if parts.len() == 1 => Unit::parse(&parts[0].name),
             _ => None,
         };
-        const UNITS: &str = "units are SECOND, MINUTE, HOUR, DAY and WEEK";
-        let op = Operation::Arithmetic;
+        let time = |of: &Expr| {
+            let read = self.read(of)?;
+            match read.ty.is_moment() || read.ty == SqlType::Date {
+                true => Ok(read),
+                false => {
+                    let message = format!("{name} takes a TIMESTAMP or a DATE, not {}", read.ty);
+                    Err(mistake(&of.place, message, CAST))
+                }
+            }
+        };
         match (name.as_str(), &call.args[..]) {
             ("TIMESTAMPDIFF" | "TIMESTAMPADD", [of, a, b]) => {
-                let Some(length) = unit(of).and_then(Unit::length) else {
-                    return refuse("begins with a unit", UNITS);
-                };
-                let (a, b) = (self.read(a)?, self.read(b)?);
-                let length = Expression::literal(length, SqlType::BigInt);
-                if name == "TIMESTAMPADD" {
-                    let (by, ty) = (vec![a, length], b.ty);
-                    let by = Expression::call(op(Arithmetic::Times), by, SqlType::Interval);
-                    return Ok(Expression::call(op(Arithmetic::Plus), vec![b, by], ty));
+                let Some(unit) = unit(of) else { return refuse("begins with a unit", UNITS) };
+                if name == "TIMESTAMPDIFF" {
+                    return Ok(units_between(unit, time(a)?, time(b)?));
                 }
-                let both = vec![b.cast(SqlType::Timestamp(3)), a.cast(SqlType::Timestamp(3))];
-                let between = Expression::call(op(Arithmetic::Minus), both, SqlType::BigInt);
-                let parts = vec![between, length];
-                return Ok(Expression::call(op(Arithmetic::Divide), parts, SqlType::Int));
+                let count = self.read(a)?;
+                if !count.ty.is_integer() {
+                    return refuse(&format!("adds a whole number, not {}", count.ty), CAST);
+                }
+                return add_units(unit, count, time(b)?, place);
             }
             ("TIMESTAMPDIFF" | "TIMESTAMPADD", _) => {
                 return refuse("takes 3 arguments", "write TIMESTAMPDIFF(SECOND, from, to)");
             }
-            ("FLOOR" | "CEIL", [of, to]) if unit(to).is_some() => {
-                let of = self.read(of)?;
-                let length = unit(to).and_then(Unit::length).filter(|_| of.ty.is_moment());
-                let Some(length) = length.filter(|_| name == "FLOOR") else {
-                    return refuse("cannot take this unit", "use FLOOR(time TO DAY)");
-                };
-                let (ty, by) = (of.ty, Expression::literal(length, SqlType::BigInt));
-                let rest = vec![of.clone(), by];
-                let rest = Expression::call(op(Arithmetic::Remainder), rest, SqlType::BigInt);
-                return Ok(Expression::call(op(Arithmetic::Minus), vec![of, rest], ty));
+            ("FLOOR" | "CEIL" | "CEILING", [of, to]) => {
+                let Some(unit) = unit(to) else { return refuse("rounds a time to a unit", UNITS) };
+                let of = time(of)?;
+                let (ty, round) = (of.ty, Operation::RoundTime { unit, up: name != "FLOOR" });
+                let of = if ty == SqlType::Date { of.cast(SqlType::Timestamp(3)) } else { of };
+                let moment = of.ty;
+                return Ok(Expression::call(round, vec![of], moment).cast(ty));
+            }
+            ("IF", [condition, yes, no]) => {
+                let all = vec![self.condition(condition)?, self.read(yes)?, self.read(no)?];
+                return self.case(all, place);
             }
             _ => {}
         }
@@ -341,17 +407,22 @@ impl Binder<'_> {
         let null = || Expression::literal(Value::Null, SqlType::Null);
         match (name.as_str(), &all[..]) {
             ("MOD", [a, b]) => self.arithmetic(Arithmetic::Remainder, a.clone(), b.clone(), place),
-            ("IF", [condition, yes, no]) => {
-                self.case(vec![condition.clone(), yes.clone(), no.clone()], place)
-            }
             ("NULLIF", [a, b]) => {
                 let same = Expression::test(EQUAL, self.unite(vec![a.clone(), b.clone()], place)?);
                 self.case(vec![same, null(), a.clone()], place)
             }
-            ("COALESCE" | "IFNULL", [_, ..]) => {
+            ("COALESCE", [_, ..]) | ("IFNULL", [_, _]) => {
                 let all = self.unite(all, place)?;
                 let ty = all[0].ty;
                 Ok(Expression::call(Operation::Coalesce, all, ty))
+            }
+            ("MOD" | "IF" | "NULLIF" | "IFNULL" | "COALESCE", _) => {
+                let takes = match name.as_str() {
+                    "IF" => "it takes 3",
+                    "COALESCE" => "it takes at least 1",
+                    _ => "it takes 2",
+                };
+                refuse(&format!("has {} arguments", all.len()), takes)
             }
             (name, _) if CHANGING.contains(&name) => refuse(CHANGES, "use event time"),
             _ => self.function(&name, all, place),
@@ -392,50 +463,106 @@ impl Binder<'_> {
             let message = format!("{name} cannot take ({})", types.join(", "));
             return Err(mistake(place, message, CAST));
         };
-        if let (SqlType::Decimal(digits, scale), Some(places)) = (types[0], all.get(1))
-            && matches!(name, "ROUND" | "TRUNCATE")
-        {
-            let places = places.as_literal().and_then(Value::as_int).unwrap_or(0);
-            ty = match u8::try_from(places) {
-                Ok(places) if places >= scale => types[0],
-                Ok(places) => SqlType::Decimal(digits - scale + places + 1, places),
-                Err(_) => SqlType::Decimal(digits - scale + 1, 0),
-            };
+        let digits_wanted = all.get(1).and_then(Expression::as_literal).and_then(Value::as_int);
+        match (name, types[0], digits_wanted) {
+            ("ROUND" | "TRUNCATE", SqlType::Decimal(digits, scale), Some(places))
+                if places < i64::from(scale) =>
+            {
+                let places = places.max(0) as u8;
+                ty = SqlType::Decimal((digits - scale + places + 1).min(DIGITS), places);
+            }
+            ("TO_TIMESTAMP_LTZ", _, Some(digits @ 4..=9)) => {
+                ty = SqlType::TimestampLtz(digits as u8);
+            }
+            _ => {}
         }
         Ok(Expression::call(Operation::Function(function), all, ty))
     }
 }
 
+/// Calculates what literals decide, so that a wrong one is refused before the run.
+fn folded(expression: Expression, place: &Place) -> Result<Expression, Mistake> {
+    let help = "correct the value that is written here: it would fail the job";
+    expression.folded().map_err(|error| mistake(place, error.0, help))
+}
+
+/// `TIMESTAMPDIFF`.
+fn units_between(unit: Unit, from: Expression, to: Expression) -> Expression {
+    let (from, to) = (from.cast(SqlType::Timestamp(3)), to.cast(SqlType::Timestamp(3)));
+    let (operation, of, length) = match unit.length() {
+        Some(length) => (Operation::Arithmetic(Arithmetic::Minus), vec![to, from], length),
+        None => (Operation::MonthsBetween, vec![from, to], unit.months().unwrap_or(1)),
+    };
+    let between = Expression::call(operation, of, SqlType::BigInt);
+    let parts = vec![between, Expression::literal(length, SqlType::BigInt)];
+    Expression::call(Operation::Arithmetic(Arithmetic::Divide), parts, SqlType::Int)
+}
+
+/// `TIMESTAMPADD`. A date becomes a timestamp if the unit is shorter than a day.
+fn add_units(
+    unit: Unit,
+    count: Expression,
+    mut time: Expression,
+    place: &Place,
+) -> Result<Expression, Mistake> {
+    let plus = Operation::Arithmetic(Arithmetic::Plus);
+    let (operation, length, ty) = match (unit.length(), time.ty) {
+        (None, _) => (Operation::AddMonths, unit.months().unwrap_or(1), SqlType::Months),
+        (Some(length), SqlType::Date) if length >= DAY => (plus, length / DAY, SqlType::Interval),
+        (Some(length), ty) => {
+            time = time.cast(if ty == SqlType::Date { SqlType::Timestamp(6) } else { ty });
+            (plus, length, SqlType::Interval)
+        }
+    };
+    let factors = vec![count, Expression::literal(length, SqlType::BigInt)];
+    let by = Expression::call(Operation::Arithmetic(Arithmetic::Times), factors, ty);
+    let ty = time.ty;
+    Ok(Expression::call(operation, vec![time, folded(by, place)?], ty))
+}
+
 /// A number, which has the narrowest type that holds it.
 fn number(text: &str, place: &Place) -> Result<Expression, Mistake> {
+    let wrong = |help: &str| Err(mistake(place, format!("`{text}` is no number"), help));
     if text.contains(['e', 'E']) {
-        return Ok(Expression::literal(text.parse().unwrap_or(f64::NAN), SqlType::Double));
+        return match text.parse::<f64>() {
+            Ok(number) if number.is_finite() => Ok(Expression::literal(number, SqlType::Double)),
+            _ => wrong("a DOUBLE has one point, and is at most 1.7e308"),
+        };
     }
-    let Some((units, scale)) = decimal::parse(text) else {
-        let help = "a number has at most 38 digits and one point";
-        return Err(mistake(place, format!("`{text}` is no number"), help));
+    // A zero before the point counts.
+    let digits = text.bytes().filter(u8::is_ascii_digit).count();
+    let Some((units, scale)) = decimal::parse(text).filter(|_| digits <= DIGITS.into()) else {
+        return wrong("a number has at most 38 digits and one point");
     };
     let ty = match (i32::try_from(units), i64::try_from(units)) {
         (Ok(_), _) if scale == 0 => SqlType::Int,
         (_, Ok(_)) if scale == 0 => SqlType::BigInt,
-        // A zero before the point counts.
-        _ => SqlType::Decimal((text.len() - usize::from(scale > 0)) as u8, scale),
+        _ => SqlType::Decimal(digits as u8, scale),
     };
     Ok(Expression::literal(decimal::pack(units), ty))
 }
 
-fn interval(text: &str, unit: &Ident, place: &Place) -> Result<Expression, Mistake> {
-    let help = "write a number and a unit, such as INTERVAL '10' SECOND";
+fn interval(text: &str, name: &Ident, place: &Place) -> Result<Expression, Mistake> {
     let Some((units, scale)) = decimal::parse(text) else {
+        let help = "write a number and a unit, such as INTERVAL '10' SECOND";
         return Err(mistake(place, format!("'{text}' is no number"), help));
     };
-    let Some(unit) = Unit::parse(&unit.name) else {
-        return Err(mistake(&unit.place, format!("`{}` is no unit of time", unit.name), help));
+    let Some(unit) = Unit::parse(&name.name) else {
+        return Err(mistake(&name.place, format!("`{}` is no unit of time", name.name), UNITS));
     };
-    let one = decimal::power(scale).unwrap_or(1);
-    let of = |unit: i64| (units * i128::from(unit) / one) as i64;
-    Ok(match (unit.length(), unit.months()) {
-        (Some(length), _) => Expression::literal(of(length), SqlType::Interval),
-        (None, months) => Expression::literal(of(months.unwrap_or(1)), SqlType::Months),
-    })
+    let (length, ty, most, smallest) = match (unit.length(), unit.months()) {
+        (Some(length), _) => (length, SqlType::Interval, MOST_YEARS * 366 * DAY, "milliseconds"),
+        (None, months) => (months.unwrap_or(1), SqlType::Months, MOST_YEARS * 12, "months"),
+    };
+    let one = decimal::power(scale).unwrap_or(i128::MAX);
+    let all = units.checked_mul(length.into());
+    let Some(all) = all.filter(|all| (all / one).unsigned_abs() <= most as u128) else {
+        let message = format!("the interval of {text} {} is too long", name.name);
+        return Err(mistake(place, message, format!("write at most {MOST_YEARS} years")));
+    };
+    if all % one != 0 {
+        let message = format!("{text} {} is no whole number of {smallest}", name.name);
+        return Err(mistake(place, message, "write fewer digits after the point"));
+    }
+    Ok(Expression::literal((all / one) as i64, ty))
 }

@@ -4,6 +4,11 @@ use crate::types::SqlType;
 
 /// Milliseconds of a day.
 pub(crate) const DAY: i64 = 86_400_000;
+/// Maximum distance of a calculated time from 1970 in milliseconds: a million years. Sums of such
+/// times and of intervals cannot overflow.
+pub(crate) const FARTHEST: i64 = 1_000_000 * 365 * DAY;
+/// Milliseconds of the years 0 to 9999.
+pub(crate) const FOUR_DIGIT_YEARS: std::ops::Range<i64> = -719_528 * DAY..2_932_897 * DAY;
 
 /// Year, month and day of a day since 1970.
 pub(crate) fn date(day: i64) -> (i64, i64, i64) {
@@ -54,9 +59,7 @@ impl Unit {
             "QUARTER" => Unit::Quarter,
             "MONTH" => Unit::Month,
             "WEEK" => Unit::Week,
-            "DOY" | "DAYOFYEAR" => Unit::DayOfYear,
-            "DAY" | "DAYOFMONTH" => Unit::DayOfMonth,
-            "DOW" | "DAYOFWEEK" => Unit::DayOfWeek,
+            "DAY" => Unit::DayOfMonth,
             "HOUR" => Unit::Hour,
             "MINUTE" => Unit::Minute,
             "SECOND" => Unit::Second,
@@ -85,6 +88,24 @@ impl Unit {
         })
     }
 
+    /// Start of the unit that contains a moment, or of the next one if `up` and the moment is no
+    /// start. Weeks begin on Sunday, as in Flink's `FLOOR`.
+    pub(crate) fn round(self, moment: i64, up: bool) -> Option<i64> {
+        let (start, next) = match (self.length(), self.months()) {
+            (Some(length), _) => {
+                let sunday = if self == Unit::Week { 3 * DAY } else { 0 };
+                let start = moment - (moment - sunday).rem_euclid(length);
+                (start, start + length)
+            }
+            (None, months) => {
+                let ((year, month, _), months) = (date(moment.div_euclid(DAY)), months?);
+                let start = day(year, month - (month - 1) % months, 1)? * DAY;
+                (start, add_months(start, months)?)
+            }
+        };
+        Some(if up && start < moment { next } else { start })
+    }
+
     /// Its number at a moment.
     pub(crate) fn of(self, moment: i64) -> i64 {
         let (today, time) = (moment.div_euclid(DAY), moment.rem_euclid(DAY));
@@ -109,18 +130,29 @@ impl Unit {
     }
 }
 
-/// A moment some months later, on the last day of the month if there is no such day.
-pub(crate) fn add_months(moment: i64, months: i64) -> i64 {
-    let (year, month, mut of_month) = date(moment.div_euclid(DAY));
-    let months = year * 12 + month - 1 + months;
+/// A moment some months later, on the last day of the month if there is no such day. None if it is
+/// beyond [`FARTHEST`].
+pub(crate) fn add_months(moment: i64, months: i64) -> Option<i64> {
+    let (year, month, of_month) = date(moment.div_euclid(DAY));
+    let months = (year * 12 + month - 1).checked_add(months)?;
     let (year, month) = (months.div_euclid(12), months.rem_euclid(12) + 1);
-    let found = loop {
-        match day(year, month, of_month) {
-            Some(found) => break found,
-            None => of_month -= 1,
-        }
-    };
-    found * DAY + moment.rem_euclid(DAY)
+    if year.abs() > FARTHEST / DAY / 366 {
+        return None;
+    }
+    let found = (1..=of_month).rev().find_map(|of_month| day(year, month, of_month))?;
+    Some(found * DAY + moment.rem_euclid(DAY))
+}
+
+/// Whole months from one moment to another. As in Flink, the dates decide, and the time of day only
+/// where these months lead exactly to the date of `to`.
+pub(crate) fn months_between(from: i64, to: i64) -> Option<i64> {
+    let midnight = |moment: i64| moment - moment.rem_euclid(DAY);
+    let number = |moment: i64| Unit::Year.of(moment) * 12 + Unit::Month.of(moment);
+    let (first, last) = (midnight(from.min(to)), midnight(from.max(to)));
+    let months = number(last) - number(first);
+    let months = (months - i64::from(add_months(first, months)? > last)) * (to - from).signum();
+    let reached = add_months(from, months)?;
+    Some(months - i64::from(midnight(reached) == midnight(to) && to < reached))
 }
 
 /// A date, a time or a moment as text.
@@ -214,6 +246,10 @@ pub(crate) fn format(moment: i64, pattern: &str) -> Option<String> {
                 continue;
             }
         };
+        // Java writes at most 19 digits.
+        if width > 19 {
+            return None;
+        }
         result += &std::format!("{number:0width$}");
         rest = &rest[width..];
     }

@@ -18,6 +18,7 @@ pub(crate) fn is_possible(from: SqlType, to: SqlType) -> bool {
         || is_plain(from) && is_plain(to)
         || from.is_moment() && is_time(to)
         || from == SqlType::Date && to.is_moment()
+        || matches!((from, to), (SqlType::Time(_), SqlType::Time(_)))
 }
 
 /// A number as a double.
@@ -40,6 +41,8 @@ pub(crate) fn from_float(number: f64, ty: SqlType) -> Value {
         ty if ty.is_integer() => Value::Int(ty.wrap(i64::from(number as i32))),
         SqlType::Float => Value::Float(f64::from(number as f32)),
         SqlType::Decimal(..) => {
+            // Smaller numbers are 0 at any scale.
+            let number = if number.abs() < 1e-40 { 0.0 } else { number };
             let read = decimal::parse(&float_text(number));
             read.map_or(Value::Null, |(units, scale)| exact(units, scale, ty))
         }
@@ -119,8 +122,8 @@ pub(crate) fn read(text: &str, ty: SqlType) -> Option<Value> {
         SqlType::Time(_) => Value::Int(calendar::read_time(plain)?),
         ty if ty.is_moment() => Value::Int(calendar::read_moment(plain)?),
         SqlType::Char(length) => {
-            let cut: String = text.chars().take(length as usize).collect();
-            Value::from(format!("{cut:<width$}", width = length as usize))
+            let padded = text.chars().chain(std::iter::repeat(' '));
+            Value::from(padded.take(length as usize).collect::<String>())
         }
         SqlType::Varchar(length) if length < LONGEST => {
             Value::from(text.chars().take(length as usize).collect::<String>())
@@ -134,8 +137,12 @@ pub(crate) fn cast(value: &Value, from: SqlType, to: SqlType) -> Option<Value> {
     Some(match (value, to) {
         (Value::Null, _) => Value::Null,
         (value, to) if from == to => value.clone(),
-        (Value::Str(text), to) => return read(text, to),
+        (Value::Str(text), to) => match read(text, to)? {
+            Value::Int(time) => Value::Int(to_precision(time, to)),
+            other => other,
+        },
         (value, to) if to.is_text() => return read(&text(value, from), to),
+        (Value::Bool(flag), to) if to.is_float() => Value::Float(u8::from(*flag).into()),
         (Value::Bool(flag), to) => exact(i128::from(*flag), 0, to),
         (value, SqlType::Boolean) => Value::Bool(float(value, from) != 0.0),
         (Value::Float(number), to) => from_float(*number, to),
@@ -146,15 +153,26 @@ pub(crate) fn cast(value: &Value, from: SqlType, to: SqlType) -> Option<Value> {
         }
         (Value::Int(moment), to) => {
             let day = calendar::DAY;
-            Value::Int(match (from, to) {
+            let time = match (from, to) {
                 (SqlType::Date, _) => moment * day,
                 (_, SqlType::Date) => moment.div_euclid(day),
                 (_, SqlType::Time(_)) => moment.rem_euclid(day),
                 _ => *moment,
-            })
+            };
+            Value::Int(to_precision(time, to))
         }
         _ => return None,
     })
+}
+
+/// Cuts the digits of a second that a type of times does not have.
+fn to_precision(time: i64, ty: SqlType) -> i64 {
+    match ty {
+        SqlType::Time(digits) | SqlType::Timestamp(digits) | SqlType::TimestampLtz(digits) => {
+            time - time.rem_euclid(10_i64.pow(3_u32.saturating_sub(digits.into())))
+        }
+        _ => time,
+    }
 }
 
 /// The order of two values of a type; null is the smallest.

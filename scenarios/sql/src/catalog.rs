@@ -5,10 +5,10 @@ use stormglass_sim::settings::{Mistake, suggest};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Text as _;
 
-use crate::binder::{Binder, Scope};
+use crate::binder::{Binder, LONGEST_WAIT, Scope};
 use crate::expression::{Expression, Node, Operation};
 use crate::relation::{Column, Role};
-use crate::syntax::{Defined, Definition, Expr, Ident, Place, Syntax, mistake};
+use crate::syntax::{Defined, Definition, Expr, Ident, Syntax, mistake};
 use crate::types::{Arithmetic, SqlType};
 
 /// Which kinds of rows a table has.
@@ -34,14 +34,14 @@ pub(crate) struct Table {
     /// The column with the event time, and by how many milliseconds the watermark is behind it.
     pub(crate) watermark: Option<(usize, i64)>,
     pub(crate) key: Vec<usize>,
+    /// The columns that are declared `NOT NULL`. Those of the key cannot be null either.
+    pub(crate) not_null: Vec<usize>,
     pub(crate) mode: Mode,
     pub(crate) topic: Option<String>,
     /// A partition without a record for this time does not hold event time back.
     pub(crate) idle: Option<Span>,
     /// Whether records begin with the name of their table.
     pub(crate) shared: bool,
-    /// Where it is declared.
-    pub(crate) place: Place,
 }
 
 const OPTIONS: [&str; 3] = ["topic", "changelog-mode", "scan.watermark.idle-timeout"];
@@ -88,6 +88,10 @@ impl Table {
                     let help = format!("write {0} or {0} - INTERVAL '5' SECOND", name.name);
                     return Err(mistake(&expr.place, "this watermark is not supported", help));
                 };
+                if behind > LONGEST_WAIT {
+                    let message = "this watermark is too far behind its time";
+                    return Err(mistake(&expr.place, message, "write at most 100 years"));
+                }
                 Some((at, behind))
             }
             None => None,
@@ -108,11 +112,11 @@ impl Table {
             computed,
             watermark,
             key,
+            not_null: of.not_null.clone(),
             mode: Mode::Insert,
             topic: None,
             idle: None,
             shared: false,
-            place: of.name.place.clone(),
         };
         for (name, value, place) in &of.options {
             table.option(name, value).map_err(|(message, help)| mistake(place, message, help))?;
@@ -122,12 +126,13 @@ impl Table {
 
     /// Notes which columns a query reads.
     pub(crate) fn need(&mut self, mut needed: Vec<bool>) {
+        self.key.iter().chain(&self.not_null).for_each(|at| needed[*at] = true);
+        self.watermark.iter().for_each(|(time, _)| needed[*time] = true);
         // What is calculated or taken back needs the others.
         let is_computed = |(needed, of): (&bool, &Option<Expression>)| *needed && of.is_some();
         if self.mode != Mode::Insert || needed.iter().zip(&self.computed).any(is_computed) {
             needed.fill(true);
         }
-        self.watermark.iter().for_each(|(time, _)| needed[*time] = true);
         self.needed = needed;
     }
 
@@ -143,6 +148,10 @@ impl Table {
                     "all" => Mode::All,
                     _ => return wrong("write insert, upsert or all"),
                 }
+            }
+            "scan.watermark.idle-timeout" if self.watermark.is_none() => {
+                let message = format!("`{name}` has no effect: `{}` has no WATERMARK", self.name);
+                return Err((message, "declare WATERMARK FOR, or remove the option".into()));
             }
             "scan.watermark.idle-timeout" => match Span::parse(value) {
                 Ok(span) => self.idle = Some(span),
@@ -173,7 +182,8 @@ fn behind(watermark: &Expression, time: usize) -> Option<i64> {
 }
 
 fn is_proctime(expr: &Expr) -> bool {
-    matches!(&expr.what, Syntax::Call(call) if call.name.name.eq_ignore_ascii_case("PROCTIME"))
+    matches!(&expr.what, Syntax::Call(call)
+        if call.name.name.eq_ignore_ascii_case("PROCTIME") && call.args.is_empty())
 }
 
 /// An expression over the columns of a table.

@@ -39,7 +39,7 @@ pub(crate) fn rescale(units: i128, from: u8, to: u8) -> Option<i128> {
     if to >= from {
         return units.checked_mul(power(to - from)?);
     }
-    let unit = power(from - to)?;
+    let Some(unit) = power(from - to) else { return Some(0) };
     let (quotient, rest) = (units / unit, units % unit);
     let up = rest.unsigned_abs() * 2 >= unit.unsigned_abs();
     Some(quotient + if up { units.signum() } else { 0 })
@@ -90,6 +90,6 @@ pub(crate) fn parse(text: &str) -> Option<(i128, u8)> {
     let scale = i32::try_from(rest.len()).ok()?.checked_sub(exponent)?;
     match u8::try_from(scale) {
         Ok(scale) => Some((units, scale)),
-        Err(_) => Some((units.checked_mul(power(u8::try_from(-scale).ok()?)?)?, 0)),
+        Err(_) => Some((units.checked_mul(power(u8::try_from(scale.checked_neg()?).ok()?)?)?, 0)),
     }
 }

@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use stormglass_engine::api::component::ComponentError;
 use stormglass_engine::api::value::Value;
 
+use crate::calendar::Unit;
 use crate::functions::Function;
 use crate::types::{Arithmetic, SqlType};
 use crate::{calendar, cast, decimal};
@@ -40,6 +41,13 @@ pub(crate) enum Operation {
     Negate,
     /// A moment and a duration in months.
     AddMonths,
+    /// Whole months from one moment to another.
+    MonthsBetween,
+    /// `FLOOR` or `CEIL` of a moment.
+    RoundTime {
+        unit: Unit,
+        up: bool,
+    },
     Cast {
         /// What does not fit is null instead of an error.
         tries: bool,
@@ -56,6 +64,10 @@ pub(crate) const EQUAL: Operation = Operation::Compare([false, true, false]);
 
 fn error(message: impl Into<String>) -> ComponentError {
     ComponentError(message.into())
+}
+
+fn out_of_range() -> ComponentError {
+    error("a calculated time is more than a million years from 1970")
 }
 
 impl Expression {
@@ -154,31 +166,80 @@ impl Expression {
             node => is(node),
         }
     }
-    /// Whether it is null, or not true, when the columns of a kind are null.
-    pub(crate) fn needs(&self, is: &dyn Fn(usize) -> bool) -> bool {
-        match &self.node {
-            Node::Column(at) => is(*at),
-            Node::Outer(_) | Node::Literal(_) => false,
-            Node::Call(Operation::Not, of) => match &of[0].node {
-                Node::Call(Operation::IsNull, of) => of[0].needs(is),
-                _ => of[0].needs(is),
-            },
-            Node::Call(Operation::Or, of) => of.iter().all(|one| one.needs(is)),
-            Node::Call(operation, of) => match operation {
-                Operation::And
-                | Operation::Is(_)
-                | Operation::Compare(_)
-                | Operation::Arithmetic(_)
-                | Operation::Negate
-                | Operation::AddMonths
-                | Operation::Cast { .. }
-                | Operation::Like => of.iter().any(|one| one.needs(is)),
-                Operation::Function(function) => {
-                    function.strict && of.iter().any(|one| one.needs(is))
-                }
-                _ => false,
-            },
+    /// Whether it reads a column of the query around it.
+    pub(crate) fn is_correlated(&self) -> bool {
+        self.any(&|node| matches!(node, Node::Outer(_)))
+    }
+
+    /// Whether it is certainly null when the columns of a kind are null.
+    fn is_null_without(&self, columns: &dyn Fn(usize) -> bool) -> bool {
+        let Node::Call(operation, of) = &self.node else {
+            return self.as_column().is_some_and(columns);
+        };
+        let mut nulls = of.iter().map(|one| one.is_null_without(columns));
+        match operation {
+            Operation::And | Operation::Or | Operation::Coalesce => nulls.all(|is| is),
+            Operation::IsNull | Operation::Is(_) | Operation::IsDistinct | Operation::Case => false,
+            Operation::Function(function) if !function.strict => false,
+            Operation::Not
+            | Operation::Compare(_)
+            | Operation::Arithmetic(_)
+            | Operation::Negate
+            | Operation::AddMonths
+            | Operation::MonthsBetween
+            | Operation::RoundTime { .. }
+            | Operation::Cast { .. }
+            | Operation::Like
+            | Operation::Function(_) => nulls.any(|is| is),
         }
+    }
+
+    /// Whether a condition certainly does not have this truth value when the columns of a kind are
+    /// null. It is then the other truth value, or null.
+    pub(crate) fn cannot_be(&self, truth: bool, columns: &dyn Fn(usize) -> bool) -> bool {
+        match &self.node {
+            Node::Call(Operation::Not, of) => of[0].cannot_be(!truth, columns),
+            Node::Call(Operation::IsNull, of) => !truth && of[0].is_null_without(columns),
+            Node::Call(Operation::Is(what), of) => truth && of[0].cannot_be(*what, columns),
+            Node::Call(operation @ (Operation::And | Operation::Or), of) => {
+                let mut parts = of.iter().map(|one| one.cannot_be(truth, columns));
+                match (*operation == Operation::And) == truth {
+                    true => parts.any(|is| is),
+                    false => parts.all(|is| is),
+                }
+            }
+            _ => self.is_null_without(columns),
+        }
+    }
+
+    /// Calculates an operation whose arguments are all literals. If only some are, it is tried with
+    /// harmless values for the others.
+    ///
+    /// # Errors
+    /// If a literal makes it fail for every row.
+    pub(crate) fn folded(self) -> Result<Expression, ComponentError> {
+        let Node::Call(operation, of) = &self.node else { return Ok(self) };
+        let literals = of.iter().filter(|one| one.as_literal().is_some()).count();
+        if literals == of.len() {
+            return Ok(Expression::literal(self.value(&[])?, self.ty));
+        }
+        let can_fail = matches!(
+            operation,
+            Operation::Function(_)
+                | Operation::Arithmetic(_)
+                | Operation::AddMonths
+                | Operation::Like
+        );
+        if can_fail && literals > 0 {
+            let sample = |one: &Expression| match one.ty {
+                _ if one.as_literal().is_some() => one.clone(),
+                ty if ty.is_text() => Expression::literal("1", ty),
+                ty if ty.is_float() => Expression::literal(1.0, ty),
+                ty => Expression::literal(1_i64, ty),
+            };
+            Expression::call(*operation, of.iter().map(sample).collect(), self.ty).value(&[])?;
+        }
+        Ok(self)
     }
 
     /// Whether it is true for a row.
@@ -238,13 +299,21 @@ impl Expression {
                 other => decimal::pack(-decimal::unpack(&other)),
             },
             Operation::AddMonths => match (of[0].value(row)?, of[1].value(row)?) {
-                (Value::Int(moment), Value::Int(months)) if self.ty == SqlType::Date => {
-                    let day = calendar::DAY;
-                    (calendar::add_months(moment * day, months).div_euclid(day)).into()
+                (Value::Int(time), Value::Int(months)) => {
+                    let unit = if self.ty == SqlType::Date { calendar::DAY } else { 1 };
+                    let later = calendar::add_months(time * unit, months);
+                    (later.ok_or_else(out_of_range)? / unit).into()
                 }
-                (Value::Int(moment), Value::Int(months)) => {
-                    calendar::add_months(moment, months).into()
+                _ => Value::Null,
+            },
+            Operation::MonthsBetween => match (of[0].value(row)?, of[1].value(row)?) {
+                (Value::Int(from), Value::Int(to)) => {
+                    calendar::months_between(from, to).ok_or_else(out_of_range)?.into()
                 }
+                _ => Value::Null,
+            },
+            Operation::RoundTime { unit, up } => match of[0].value(row)? {
+                Value::Int(moment) => unit.round(moment, *up).ok_or_else(out_of_range)?.into(),
                 _ => Value::Null,
             },
             Operation::Cast { tries } => {
@@ -278,9 +347,12 @@ impl Expression {
             Operation::Like => {
                 let values = of.iter().map(|one| one.value(row)).collect::<Result<Vec<_>, _>>()?;
                 let text = |at: usize| values.get(at).and_then(Value::as_str);
+                if let Some(escape) = text(2).filter(|escape| escape.chars().count() != 1) {
+                    return Err(error(format!("ESCAPE takes one character, not '{escape}'")));
+                }
                 let escape = text(2).and_then(|text| text.chars().next());
                 match (text(0), text(1)) {
-                    (Some(text), Some(pattern)) => {
+                    (Some(text), Some(pattern)) if !values.contains(&Value::Null) => {
                         let pattern: Vec<char> = pattern.chars().collect();
                         Value::Bool(is_like(&text.chars().collect::<Vec<_>>(), &pattern, escape))
                     }
@@ -315,7 +387,7 @@ fn is_like(text: &[char], pattern: &[char], escape: Option<char>) -> bool {
     }
 }
 
-/// An operation on two values that are not null. Integers wrap around.
+/// An operation on two values that are not null. Integers wrap around, times do not.
 pub(crate) fn arithmetic(
     op: Arithmetic,
     (a, from): (&Value, SqlType),
@@ -333,6 +405,16 @@ pub(crate) fn arithmetic(
             Arithmetic::Remainder => a % b,
         };
         return Ok(cast::from_float(result, ty));
+    }
+    if let (Value::Int(a), Value::Int(b), false) = (a, b, ty.is_number()) {
+        let result = match op {
+            Arithmetic::Plus => a.checked_add(*b),
+            Arithmetic::Minus => a.checked_sub(*b),
+            _ => a.checked_mul(*b),
+        };
+        let most = calendar::FARTHEST / if ty == SqlType::Date { calendar::DAY } else { 1 };
+        let result = result.filter(|time| (-most..=most).contains(time));
+        return result.map(Value::Int).ok_or_else(out_of_range);
     }
     if let (Value::Int(a), Value::Int(b), false) = (a, b, matches!(ty, SqlType::Decimal(..))) {
         return Ok(Value::Int(ty.wrap(match op {

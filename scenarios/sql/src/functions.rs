@@ -6,7 +6,7 @@ use stormglass_engine::api::value::Value;
 
 use crate::calendar::{self, Unit};
 use crate::regex::Regex;
-use crate::types::{STRING, SqlType};
+use crate::types::{LONGEST_RESULT, STRING, SqlType};
 use crate::{cast, decimal};
 
 /// An argument with its type.
@@ -74,10 +74,15 @@ const TEXT_INT: Gives = |types| texts(1, types).then_some(STRING);
 const LENGTH: Gives = |types| texts(types.len(), types).then_some(SqlType::Int);
 const FLOAT: Gives = |types| types.iter().all(|ty| ty.is_number()).then_some(SqlType::Double);
 const SAME: Gives = |types| types.first().copied().filter(|ty| ty.is_number());
-/// Of a decimal, rounding can add a digit.
-const ROUNDED: Gives = |types| match types.first()? {
-    SqlType::Decimal(digits, scale) if *scale > 0 => Some(SqlType::Decimal(digits - scale + 1, 0)),
-    ty => Some(*ty).filter(|ty| ty.is_number()),
+/// Of a decimal, rounding can add a digit. A literal second argument narrows the type.
+const ROUNDED: Gives = |types| match types {
+    [SqlType::Decimal(digits, scale)] if *scale > 0 => {
+        Some(SqlType::Decimal(digits - scale + 1, 0))
+    }
+    [ty, rest @ ..] if rest.iter().all(|ty| ty.is_integer()) => {
+        Some(*ty).filter(|ty| ty.is_number())
+    }
+    _ => None,
 };
 const WHOLE: Gives = |types| match types.first()? {
     SqlType::Decimal(digits, _) => Some(SqlType::Decimal(*digits, 0)),
@@ -97,28 +102,48 @@ fn part(args: &[Argument], unit: Unit) -> Result<Value, String> {
     Ok(unit.of(int(args, 0) * days).into())
 }
 
-/// Brings a number to as many digits after the point as asked for.
-fn rounded(
-    args: &[Argument],
-    ty: SqlType,
-    of_units: fn(i128, u8, u8) -> Option<i128>,
-    of_float: fn(f64) -> f64,
-) -> Result<Value, String> {
-    let (places, (value, from)) = (int(args, 1), &args[0]);
-    if from.is_float() {
-        let unit = libm::pow(10.0, places as f64);
-        return Ok(Value::Float(of_float(cast::float(value, *from) * unit) / unit));
-    }
-    let (_, scale) = from.exact().unwrap_or((0, 0));
-    if places >= i64::from(scale) {
+/// Drops the last digits of a number of units, given their number before and after the point.
+type Rounding = fn(i128, u8, u8) -> Option<i128>;
+
+/// Brings a number to as many digits after the point as asked for. A double has the digits with
+/// which it is printed.
+fn rounded(args: &[Argument], ty: SqlType, rounding: Rounding) -> Result<Value, String> {
+    let (places, (value, from)) = (int(args, 1).clamp(-400, 400), &args[0]);
+    let (units, scale) = match value {
+        Value::Float(number) if !number.is_finite() => return Ok(value.clone()),
+        Value::Float(number) => {
+            let text = format!("{number:e}");
+            let (digits, exponent) = text.split_once('e').unwrap_or((&text, "0"));
+            let (units, scale) = decimal::parse(digits).unwrap_or_default();
+            (units, i64::from(scale) - exponent.parse().unwrap_or(0))
+        }
+        value => (decimal::unpack(value), from.exact().map_or(0, |(_, scale)| scale.into())),
+    };
+    if places >= scale {
         return Ok(cast::cast(value, *from, ty).unwrap_or(Value::Null));
     }
+    let dropped = u8::try_from(scale - places).unwrap_or(u8::MAX);
+    let units = rounding(units, dropped, 0).unwrap_or(0);
+    if ty.is_float() {
+        return Ok(cast::from_float(format!("{units}e{}", -places).parse().unwrap_or(0.0), ty));
+    }
     // Digits before the point become zeros.
-    let zeros = u8::try_from(places.min(0).unsigned_abs()).unwrap_or(38).min(38);
-    let to = places.max(0) as u8;
-    let units = of_units(decimal::unpack(value), scale + zeros, to);
-    let units = units.and_then(|units| units.checked_mul(decimal::power(zeros)?));
-    Ok(units.map_or(Value::Null, |units| cast::exact(units, to, ty)))
+    let zeros = decimal::power(places.clamp(-38, 0).unsigned_abs() as u8);
+    let units = zeros.and_then(|zeros| units.checked_mul(zeros));
+    Ok(units.map_or(Value::Null, |units| cast::exact(units, places.max(0) as u8, ty)))
+}
+
+/// `FLOOR` or `CEIL` of a number.
+fn whole(
+    args: &[Argument],
+    ty: SqlType,
+    of_units: Rounding,
+    of_float: fn(f64) -> f64,
+) -> Result<Value, String> {
+    match args[0].0 {
+        Value::Float(number) => Ok(of_float(number).into()),
+        _ => rounded(args, ty, of_units),
+    }
 }
 
 fn cut(units: i128, from: u8, to: u8) -> Option<i128> {
@@ -129,6 +154,36 @@ fn down(units: i128, from: u8, to: u8) -> Option<i128> {
 }
 fn up(units: i128, from: u8, to: u8) -> Option<i128> {
     down(-units, from, to).map(|units| -units)
+}
+
+/// Refuses to make a text that is longer than [`LONGEST_RESULT`].
+fn check_length(length: usize) -> Result<(), String> {
+    match length > LONGEST_RESULT {
+        true => Err(format!("a text would have a length of {length}: at most {LONGEST_RESULT}")),
+        false => Ok(()),
+    }
+}
+
+/// `TO_TIMESTAMP_LTZ`: null outside of the years 0 to 9999, as in Flink.
+fn from_epoch(args: &[Argument]) -> Result<Value, String> {
+    let digits = int(args, 1);
+    if !(0..=9).contains(&digits) {
+        return Err(format!("the precision of TO_TIMESTAMP_LTZ is 0 to 9, not {digits}"));
+    }
+    let ms = (i128::from(int(args, 0)) * 1_000).div_euclid(10_i128.pow(digits as u32));
+    let ms = i64::try_from(ms).ok().filter(|ms| calendar::FOUR_DIGIT_YEARS.contains(ms));
+    Ok(ms.map_or(Value::Null, Value::Int))
+}
+
+/// `SPLIT_INDEX`: an empty text has no parts, and an empty separator stands for white space.
+fn split_index(args: &[Argument]) -> Result<Value, String> {
+    let (text, separator) = (string(args, 0), string(args, 1));
+    let at = usize::try_from(int(args, 2)).ok().filter(|_| !text.is_empty());
+    let part = at.and_then(|at| match separator {
+        "" => text.split(char::is_whitespace).nth(at),
+        _ => text.split(separator).nth(at),
+    });
+    Ok(part.map_or(Value::Null, Value::from))
 }
 
 /// A part of a text. Places are counted from 1, or from the end if below 0.
@@ -143,7 +198,10 @@ fn substring(args: &[Argument]) -> Result<Value, String> {
         0
     };
     let length = if args.len() > 2 { int(args, 2) } else { count };
-    if start < 0 || start >= count || length <= 0 {
+    if length < 0 {
+        return Ok(Value::Null);
+    }
+    if start < 0 || start >= count {
         return ok("");
     }
     let end = start.saturating_add(length).min(count);
@@ -166,9 +224,10 @@ fn padded(args: &[Argument], left: bool) -> Result<Value, String> {
     let (text, length, with) = (string(args, 0), int(args, 1), string(args, 2));
     let Ok(length) = usize::try_from(length) else { return Ok(Value::Null) };
     let missing = length.saturating_sub(text.chars().count());
-    if missing > 0 && with.is_empty() {
+    if with.is_empty() {
         return Ok(Value::Null);
     }
+    check_length(length)?;
     let padding: String = with.chars().cycle().take(missing).collect();
     let cut: String = text.chars().take(length).collect();
     ok(if left { padding + &cut } else { cut + &padding })
@@ -253,30 +312,23 @@ const FUNCTIONS: &[Function] = &[
     strict("REPLACE", (3, 3), TEXT, |a, _| ok(string(a, 0).replace(string(a, 1), string(a, 2)))),
     strict("REVERSE", (1, 1), TEXT, |a, _| ok(string(a, 0).chars().rev().collect::<String>())),
     strict("REPEAT", (2, 2), TEXT_INT, |a, _| {
-        ok(string(a, 0).repeat(int(a, 1).clamp(0, 100_000) as usize))
+        let (text, times) = (string(a, 0), usize::try_from(int(a, 1)).unwrap_or(0));
+        check_length(text.len().saturating_mul(times))?;
+        ok(text.repeat(times))
     }),
     strict(
         "LPAD",
         (3, 3),
-        |t| (t[0].is_text() && t[1].is_integer()).then_some(STRING),
+        |t| (texts(1, &t[..2]) && t[2].is_text()).then_some(STRING),
         |a, _| padded(a, true),
     ),
     strict(
         "RPAD",
         (3, 3),
-        |t| (t[0].is_text() && t[1].is_integer()).then_some(STRING),
+        |t| (texts(1, &t[..2]) && t[2].is_text()).then_some(STRING),
         |a, _| padded(a, false),
     ),
-    strict(
-        "SPLIT_INDEX",
-        (3, 3),
-        |t| texts(2, t).then_some(STRING),
-        |a, _| {
-            let part = usize::try_from(int(a, 2)).ok();
-            let part = part.and_then(|at| string(a, 0).split(string(a, 1)).nth(at));
-            Ok(part.map_or(Value::Null, Value::from))
-        },
-    ),
+    strict("SPLIT_INDEX", (3, 3), |t| texts(2, t).then_some(STRING), |a, _| split_index(a)),
     strict("POSITION", (2, 2), LENGTH, |a, _| position(string(a, 0), string(a, 1))),
     strict("LOCATE", (2, 2), LENGTH, |a, _| position(string(a, 0), string(a, 1))),
     strict("INSTR", (2, 2), LENGTH, |a, _| position(string(a, 1), string(a, 0))),
@@ -289,6 +341,9 @@ const FUNCTIONS: &[Function] = &[
     }),
     strict("SIGN", (1, 1), SAME, |a, ty| {
         let (value, from) = &a[0];
+        if matches!(value, Value::Float(number) if number.is_nan()) {
+            return Ok(value.clone());
+        }
         let sign = cast::compare(value, &cast::from_float(0.0, *from), *from) as i8;
         Ok(cast::from_float(f64::from(sign), ty))
     }),
@@ -298,11 +353,11 @@ const FUNCTIONS: &[Function] = &[
     strict("LOG10", (1, 1), FLOAT, |a, _| Ok(libm::log10(number(a, 0)).into())),
     strict("LOG2", (1, 1), FLOAT, |a, _| Ok(libm::log2(number(a, 0)).into())),
     strict("POWER", (2, 2), FLOAT, |a, _| Ok(libm::pow(number(a, 0), number(a, 1)).into())),
-    strict("ROUND", (1, 2), ROUNDED, |a, ty| rounded(a, ty, decimal::rescale, f64::round)),
-    strict("TRUNCATE", (1, 2), ROUNDED, |a, ty| rounded(a, ty, cut, f64::trunc)),
-    strict("FLOOR", (1, 1), WHOLE, |a, ty| rounded(a, ty, down, f64::floor)),
-    strict("CEIL", (1, 1), WHOLE, |a, ty| rounded(a, ty, up, f64::ceil)),
-    strict("CEILING", (1, 1), WHOLE, |a, ty| rounded(a, ty, up, f64::ceil)),
+    strict("ROUND", (1, 2), ROUNDED, |a, ty| rounded(a, ty, decimal::rescale)),
+    strict("TRUNCATE", (1, 2), ROUNDED, |a, ty| rounded(a, ty, cut)),
+    strict("FLOOR", (1, 1), WHOLE, |a, ty| whole(a, ty, down, f64::floor)),
+    strict("CEIL", (1, 1), WHOLE, |a, ty| whole(a, ty, up, f64::ceil)),
+    strict("CEILING", (1, 1), WHOLE, |a, ty| whole(a, ty, up, f64::ceil)),
     Function { alike: true, ..strict("GREATEST", (1, 99), ALIKE, |a, _| extreme(a, 1)) },
     Function { alike: true, ..strict("LEAST", (1, 99), ALIKE, |a, _| extreme(a, -1)) },
     strict("YEAR", (1, 1), MOMENT, |a, _| part(a, Unit::Year)),
@@ -324,12 +379,12 @@ const FUNCTIONS: &[Function] = &[
                 Value::Str(text) => calendar::read_moment(text),
                 value => value.as_int(),
             };
-            let Some(moment) = moment else { return Ok(Value::Null) };
             let pattern = string(a, 1);
-            let text = calendar::format(moment, pattern);
-            text.map(Value::from).ok_or_else(|| {
-                format!("DATE_FORMAT cannot write '{pattern}': it knows the letters yMdDHhmsS")
-            })
+            let Some(text) = calendar::format(moment.unwrap_or(0), pattern) else {
+                let known = "it knows the letters yMdDHhmsS";
+                return Err(format!("DATE_FORMAT cannot write '{pattern}': {known}"));
+            };
+            Ok(moment.map_or(Value::Null, |_| text.into()))
         },
     ),
     strict(
@@ -348,6 +403,6 @@ const FUNCTIONS: &[Function] = &[
         "TO_TIMESTAMP_LTZ",
         (2, 2),
         |t| t.iter().all(|ty| ty.is_integer()).then_some(SqlType::TimestampLtz(3)),
-        |a, _| Ok((int(a, 0) * if int(a, 1) == 0 { 1_000 } else { 1 }).into()),
+        |a, _| from_epoch(a),
     ),
 ];

@@ -30,7 +30,7 @@ use stormglass_sim::settings::Mistake;
 use crate::catalog::Table;
 use crate::query::Planner;
 use crate::relation::{Relation, Role, trim};
-use crate::syntax::Statement;
+use crate::syntax::{Ident, Statement};
 
 pub use crate::select::{GivenTable, select};
 
@@ -61,6 +61,19 @@ pub struct SqlPlan {
     query: Relation,
 }
 
+/// Refuses the name of a new table or view if one has it already.
+fn unique(
+    name: &Ident,
+    tables: &[Table],
+    views: &BTreeMap<String, Relation>,
+) -> Result<(), Mistake> {
+    if views.contains_key(&name.name) || tables.iter().any(|table| table.name == name.name) {
+        let message = format!("there is a table or view `{}` already", name.name);
+        return Err(Mistake::new(name.place.clone(), message, "names are unique"));
+    }
+    Ok(())
+}
+
 impl SqlPlan {
     /// Reads a script: tables, views, and one query.
     ///
@@ -72,13 +85,11 @@ impl SqlPlan {
             match statement {
                 Statement::Table(definition) => {
                     let table = Table::declare(&definition)?;
-                    if tables.iter().any(|other| other.name == table.name) {
-                        let message = format!("there is a table `{}` already", table.name);
-                        return Err(Mistake::new(table.place, message, "names are unique"));
-                    }
+                    unique(&definition.name, &tables, &named)?;
                     tables.push(table);
                 }
                 Statement::View(name, of) => {
+                    unique(&name, &tables, &named)?;
                     let planner = Planner { tables: &tables, named: &named, ends: false };
                     let relation = planner.query(&of)?;
                     named.insert(name.name, relation);

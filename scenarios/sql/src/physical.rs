@@ -16,9 +16,10 @@ use crate::expression::{Expression, Node, Operation};
 use crate::recognition::Recognition;
 use crate::records::TableSpout;
 use crate::relation::{
-    Changes, Column, Frame, JoinType, Operator, Order, Relation, Role, Step, Trend, after_steps,
-    equality, of_window,
+    AsOf, Changes, Column, Frame, JoinType, Operator, Order, Relation, Role, Step, Trend,
+    after_steps, equality, of_window,
 };
+use crate::syntax::Place;
 use crate::types::{Arithmetic, SqlType};
 use crate::whole::{WholeQuery, constant};
 use crate::work::group::Grouping;
@@ -36,6 +37,10 @@ use crate::work::{Pass, SqlBolt, Work};
 const SINK: &str = "publish";
 /// Tasks of a bolt that has keys.
 const TASKS: u16 = 2;
+
+/// The mistake of an operator that needs event time behind one that gives it up, and the remedy.
+const UNTIMELY: &str = "has no event time after a ranking or a join without a limit of time";
+const IN_TIME: &str = "join by an interval, in windows, or with FOR SYSTEM_TIME AS OF";
 
 /// What an operator gives to the next one.
 #[derive(Clone, Debug)]
@@ -97,7 +102,7 @@ pub(crate) fn topology(
     Ok(builder.topology)
 }
 
-fn mistake<T>(place: &std::ops::Range<usize>, message: &str, help: &str) -> Result<T, Mistake> {
+fn mistake<T>(place: &Place, message: &str, help: &str) -> Result<T, Mistake> {
     Err(Mistake::new(place.clone(), message, help))
 }
 
@@ -193,7 +198,7 @@ impl Builder<'_> {
     /// The same tuples as those of a component, from another one.
     fn again(&mut self, from: &str) -> String {
         let width = self.fields[from].len() - 1;
-        let changes = Changes { updates: true, key: None, trends: vec![Trend::Unknown; width] };
+        let changes = Changes::unknown(width, true, true);
         let stream = Stream { from: vec![from.to_string()], delay: 0, changes };
         let columns = vec![Column::new("", SqlType::Null); width];
         self.bolt("again", Pass, &[(&stream, &[])], (&columns, Vec::new()))
@@ -227,10 +232,38 @@ impl Builder<'_> {
         table.name.clone()
     }
 
+    /// The changes of a table as its records have them, after these steps.
+    fn records(&mut self, at: usize, steps: Vec<Step>) -> Stream {
+        let table = &self.tables[at];
+        let mut changes = Changes::unknown(table.columns.len(), table.mode != Mode::Insert, true);
+        changes.key = Some(table.key.clone()).filter(|key| !key.is_empty());
+        let after = after_steps(changes.clone(), &steps);
+        // What needs no state and no event time is done where records are read.
+        let name = if steps.is_empty() || self.once[at] && table.watermark.is_none() {
+            self.spout(at, steps)
+        } else {
+            let input = Stream { from: vec![self.spout(at, Vec::new())], delay: 0, changes };
+            self.bolt("rows", Pass, &[(&input, &[])], (&table.columns, steps))
+        };
+        Stream { from: vec![name], delay: 0, changes: after }
+    }
+
+    /// The versions on the right side of a temporal join. Upserts come as they are: a deletion ends
+    /// a version at its own time, not at that of the row which it deletes.
+    fn versions(&mut self, relation: &Relation, steps: Vec<Step>) -> Result<Stream, Mistake> {
+        match &relation.operator {
+            Operator::Table(at) => Ok(self.records(*at, steps)),
+            Operator::Step(step) => {
+                self.versions(&relation.inputs[0], [vec![step.clone()], steps].concat())
+            }
+            _ => self.place(relation, steps),
+        }
+    }
+
     /// Adds what gives the rows of a relation, and does these steps to them.
     fn place(&mut self, relation: &Relation, steps: Vec<Step>) -> Result<Stream, Mistake> {
         let width = relation.width();
-        let unknown = |updates| Changes { updates, key: None, trends: vec![Trend::Unknown; width] };
+        let unknown = |updates| Changes::unknown(width, updates, true);
         let (name, delay, changes) = match &relation.operator {
             Operator::Step(step) => {
                 let steps = [step.clone()].into_iter().chain(steps).collect();
@@ -246,6 +279,7 @@ impl Builder<'_> {
                     }
                     all.delay = all.delay.max(stream.delay);
                     all.changes.updates |= stream.changes.updates;
+                    all.changes.timely &= stream.changes.timely;
                 }
                 all.changes = after_steps(all.changes, &steps);
                 return Ok(all);
@@ -254,47 +288,32 @@ impl Builder<'_> {
                 let help = "join them with a table";
                 return mistake(&(0..0), "rows that are written down are no stream", help);
             }
-            Operator::Table(at) => {
-                let mode = self.tables[*at].mode;
-                // What needs no state and no event time is done where records are read.
-                let alone = self.once[*at] && self.tables[*at].watermark.is_none();
-                let (early, steps) = match alone && mode != Mode::Upsert {
-                    true => (steps.clone(), Vec::new()),
-                    false => (Vec::new(), steps.clone()),
-                };
-                let name = self.spout(*at, early.clone());
-                let key = self.tables[*at].key.clone();
-                let mut changes = unknown(mode != Mode::Insert);
-                changes.key = Some(key.clone()).filter(|key| !key.is_empty());
-                let stream = Stream { from: vec![name], delay: 0, changes };
-                if mode == Mode::Upsert {
-                    let output = (&relation.columns[..], steps.clone());
-                    let latest = Latest { time: None };
-                    let name = self.bolt("latest", latest, &[(&stream, &key)], output);
-                    (name, 0, stream.changes)
-                } else if steps.is_empty() {
-                    let changes = after_steps(stream.changes, &early);
-                    return Ok(Stream { changes, ..stream });
-                } else {
-                    let output = (&relation.columns[..], steps.clone());
-                    (self.bolt("rows", Pass, &[(&stream, &[])], output), 0, stream.changes)
-                }
+            Operator::Table(at) if self.tables[*at].mode == Mode::Upsert => {
+                let (input, key) = (self.records(*at, Vec::new()), self.tables[*at].key.clone());
+                let output = (&relation.columns[..], steps.clone());
+                let name = self.bolt("latest", Latest { time: None }, &[(&input, &key)], output);
+                (name, 0, input.changes)
             }
+            Operator::Table(at) => return Ok(self.records(*at, steps)),
             Operator::Group { keys, calls } => {
                 let input = self.place(&relation.inputs[0], Vec::new())?;
-                let is_windowed = of_window(&relation.columns[..keys.len()]);
+                let is_windowed =
+                    input.changes.timely && of_window(&relation.columns[..keys.len()]);
                 let end = window(&relation.inputs[0].columns, keys).filter(|_| is_windowed);
                 let retracts = input.changes.updates;
                 self.ordered |= !calls.iter().all(Call::is_order_free);
                 let trend = |call: &Call| match call.function {
                     _ if retracts => Trend::Unknown,
-                    Aggregate::Count | Aggregate::Maximum => Trend::Rises,
+                    Aggregate::Count => Trend::Counts,
+                    Aggregate::Maximum => Trend::Rises,
                     Aggregate::Minimum => Trend::Falls,
                     _ => Trend::Unknown,
                 };
                 let trends = vec![Trend::Constant; keys.len()];
                 let changes = Changes {
                     updates: end.is_none() && (retracts || !calls.is_empty()),
+                    deletes: end.is_none() && retracts,
+                    timely: end.is_some(),
                     key: Some((0..keys.len()).collect()),
                     trends: trends.into_iter().chain(calls.iter().map(trend)).collect(),
                 };
@@ -313,9 +332,7 @@ impl Builder<'_> {
                 return self.place(stream, [more, steps].concat());
             }
             Operator::Join { how, on, as_of, place } => {
-                let (stream, extra) = self.join(relation, (*how, on, *as_of, place), &steps)?;
-                let changes = unknown(extra);
-                return Ok(Stream { changes: after_steps(changes, &steps), ..stream });
+                return self.join(relation, (*how, on, as_of.as_ref(), place), &steps);
             }
             Operator::Over { partition, order, calls, frame, place } => {
                 let input = self.place(&relation.inputs[0], Vec::new())?;
@@ -329,21 +346,31 @@ impl Builder<'_> {
                 let calls = Accumulators { calls: calls.clone().into(), retracts };
                 let output = (&relation.columns[..], steps.clone());
                 let inputs = [(&input, &partition[..])];
-                if matches!(role, Role::Rowtime | Role::Proctime) && !retracts {
+                let timely = input.changes.timely;
+                if (role == Role::Proctime || role == Role::Rowtime && timely) && !retracts {
                     let time = (role == Role::Rowtime).then(|| order[0].column);
                     if time.is_none() && matches!(frame, Frame { rows: false, before: Some(_) }) {
                         let help = "use ROWS BETWEEN, or event time";
                         return mistake(place, "RANGE BETWEEN needs event time", help);
                     }
                     let work = OverTime { time, calls, frame: *frame };
-                    (self.bolt("over", work, &inputs, output), input.delay, unknown(false))
+                    let changes = Changes::unknown(width, false, timely);
+                    (self.bolt("over", work, &inputs, output), input.delay, changes)
                 } else {
+                    if order
+                        .iter()
+                        .any(|by| by.descending && columns[by.column].role == Role::Proctime)
+                    {
+                        let help = "sort ascending, or limit ROW_NUMBER in a query around";
+                        return mistake(place, "OVER cannot go back in processing time", help);
+                    }
                     if frame.before.is_some() {
                         let help = "sort by event time, or begin with UNBOUNDED PRECEDING";
                         return mistake(place, "this window needs an order by time", help);
                     }
                     let work = OverValue { order: order.clone(), calls, rows: frame.rows };
-                    (self.bolt("over", work, &inputs, output), input.delay, unknown(true))
+                    let changes = Changes::unknown(width, true, false);
+                    (self.bolt("over", work, &inputs, output), input.delay, changes)
                 }
             }
             Operator::Rank { partition, order, from, to, numbered } => {
@@ -351,6 +378,10 @@ impl Builder<'_> {
             }
             Operator::Sort(order) => {
                 let input = self.place(&relation.inputs[0], Vec::new())?;
+                if input.changes.updates || !input.changes.timely {
+                    let message = "rows that are updated or joined cannot be sorted by event time";
+                    return mistake(&(0..0), message, "add LIMIT, or remove ORDER BY");
+                }
                 self.ordered = true;
                 let key = [relation.inputs[0].width() - 1];
                 let work = Sorting { order: order.clone() };
@@ -359,6 +390,9 @@ impl Builder<'_> {
             }
             Operator::Sessions { partition, time, gap } => {
                 let input = self.place(&relation.inputs[0], Vec::new())?;
+                if !input.changes.timely {
+                    return mistake(&(0..0), &format!("the input of SESSION {UNTIMELY}"), IN_TIME);
+                }
                 // Whether a session ends at the moment of the next row depends on the watermark.
                 self.ordered = true;
                 let work = Sessions { time: *time, gap: *gap };
@@ -383,7 +417,12 @@ impl Builder<'_> {
         self.ordered = true;
         let inputs = [(&input, partition)];
         let (updates, delay) = (input.changes.updates, input.delay);
-        let end = window(&below.columns, partition).filter(|_| !updates);
+        let timely = input.changes.timely;
+        let end = window(&below.columns, partition).filter(|_| !updates && timely);
+        // No two rows are processed at the same time: nothing after it decides.
+        let clock = order.iter().position(|by| below.columns[by.column].role == Role::Proctime);
+        let order = &order[..clock.map_or(order.len(), |at| at + 1)];
+        let newest_first = clock.is_some_and(|at| order[at].descending);
         let role = match order[..] {
             [Order { column, .. }] => below.columns[column].role,
             _ => Role::Plain,
@@ -391,34 +430,46 @@ impl Builder<'_> {
         // What is one of one has a number that is known.
         let number = vec![Expression::literal(1_i64, SqlType::BigInt)];
         let only: Vec<Step> = [Step::Extend(number)].into_iter().chain(steps.clone()).collect();
-        let is_time = matches!(role, Role::Rowtime | Role::Proctime);
+        let is_time = role == Role::Proctime || role == Role::Rowtime && timely;
         let is_first = (from, to) == (1, 1);
-        let mut trends = input.changes.trends.clone();
-        trends.push(Trend::Unknown);
-        let changes = |updates, key| Changes { updates, key, trends };
+        // Only the key stays the same when another row takes the first place.
+        let mut trends = vec![Trend::Unknown; relation.width()];
+        partition.iter().for_each(|at| trends[*at] = Trend::Constant);
+        let deletes = updates || !is_first;
+        let changes = |updates, timely, key| Changes { updates, deletes, timely, key, trends };
         let (name, changes) = if is_first && is_time && !updates && end.is_none() {
             let time = (role == Role::Rowtime).then(|| order[0].column);
             let output = (&below.columns[..], only);
-            let changes = changes(order[0].descending, Some(partition.to_vec()));
+            let changes = changes(order[0].descending, timely, Some(partition.to_vec()));
             match order[0].descending {
                 true => (self.bolt("latest", Latest { time }, &inputs, output), changes),
                 false => (self.bolt("first", First { time }, &inputs, output), changes),
             }
         } else {
-            let rises = |by: &Order| match input.changes.trends.get(by.column) {
+            let trend = |by: &Order| input.changes.trends.get(by.column).copied();
+            let rises = |by: &Order| match trend(by) {
                 Some(Trend::Constant) => true,
-                Some(Trend::Rises) => by.descending,
+                Some(Trend::Counts | Trend::Rises) => by.descending,
                 Some(Trend::Falls) => !by.descending,
                 _ => false,
+            };
+            let falls_from_null = |by: &Order| {
+                by.nulls_first && matches!(trend(by), Some(Trend::Rises | Trend::Falls))
             };
             let top = match &input.changes.key {
                 _ if !updates => Top::New,
                 Some(key)
-                    if partition.iter().all(|at| key.contains(at) || is_constant(below, *at))
+                    if !input.changes.deletes
+                        && partition
+                            .iter()
+                            .all(|at| key.contains(at) || is_constant(below, *at))
                         && !order.is_empty()
                         && order.iter().all(rises) =>
                 {
-                    Top::Rising(key.clone())
+                    match order.iter().any(falls_from_null) {
+                        true => Top::Updated(key.clone()),
+                        false => Top::Rising(key.clone()),
+                    }
                 }
                 _ => Top::All,
             };
@@ -426,9 +477,9 @@ impl Builder<'_> {
             let (order, numbered) = (order.to_vec(), numbered || is_first);
             // A single row is not counted.
             let numbered = numbered && !(is_first && top == Top::All);
-            let work = Ranking { order, from, to, numbered, top, end };
+            let work = Ranking { order, newest_first, from, to, numbered, top, end };
             let output = (&relation.columns[..], steps.clone());
-            (self.bolt("rank", work, &inputs, output), changes(end.is_none(), key))
+            (self.bolt("rank", work, &inputs, output), changes(end.is_none(), end.is_some(), key))
         };
         Ok(Stream { from: vec![name], delay, changes: after_steps(changes, &steps) })
     }
@@ -473,6 +524,9 @@ impl Builder<'_> {
             let help = "look for it in a table whose rows are not updated";
             return mistake(&(0..0), "this input of MATCH_RECOGNIZE changes later", help);
         }
+        if !input.changes.timely {
+            return mistake(&(0..0), &format!("the input of MATCH_RECOGNIZE {UNTIMELY}"), IN_TIME);
+        }
         self.ordered = true;
         if input.from.len() > 1 {
             let name = self.bolt("rows", Pass, &[(&input, &[])], (&below.columns, Vec::new()));
@@ -489,18 +543,19 @@ impl Builder<'_> {
         Ok(self.bolt("measures", work, &[(&matches, &[])], (&relation.columns, steps)))
     }
 
-    /// Chooses how two sides are joined. Returns also whether rows are updated.
+    /// Chooses how two sides are joined.
     fn join(
         &mut self,
         relation: &Relation,
-        (how, on, as_of, place): (JoinType, &[Expression], Option<usize>, &std::ops::Range<usize>),
+        (how, on, as_of, place): (JoinType, &[Expression], Option<&AsOf>, &Place),
         steps: &[Step],
-    ) -> Result<(Stream, bool), Mistake> {
+    ) -> Result<Stream, Mistake> {
         let (left, right) = (&relation.inputs[0], &relation.inputs[1]);
         let width = left.width();
         let (mut keys, mut nulls, mut rest) = ([Vec::new(), Vec::new()], Vec::new(), Vec::new());
-        for condition in on {
-            match equality(condition, width) {
+        for (at, condition) in on.iter().enumerate() {
+            let is_key = as_of.is_none_or(|as_of| as_of.keys.contains(&at));
+            match equality(condition, width).filter(|_| is_key) {
                 Some((a, b, null)) => {
                     keys[0].push(a);
                     keys[1].push(b);
@@ -525,10 +580,19 @@ impl Builder<'_> {
         let (left, left_at) = left.clone().keyed(left_keys);
         let (right, right_at) = right.clone().keyed(right_keys);
         nulls.resize(left_at.len(), false);
-        let inputs = [self.place(&left, Vec::new())?, self.place(&right, Vec::new())?];
+        let inputs = [
+            self.place(&left, Vec::new())?,
+            match as_of {
+                Some(_) => self.versions(&right, Vec::new())?,
+                None => self.place(&right, Vec::new())?,
+            },
+        ];
         let updates = inputs[0].changes.updates || inputs[1].changes.updates;
+        let timely = inputs[0].changes.timely && inputs[1].changes.timely;
         let interval = match how {
-            JoinType::Both(_) if !updates => interval(&left, &right, (width, &rest), together),
+            JoinType::Both(_) if as_of.is_none() && timely && !updates => {
+                interval(&left, &right, (width, &rest), together)
+            }
             _ => None,
         };
         if let Some((_, _, others)) = &interval {
@@ -560,38 +624,32 @@ impl Builder<'_> {
         let output = (&columns[..], all);
         let sides = [(&inputs[0], &left_at[..]), (&inputs[1], &right_at[..])];
         let mut delay = inputs[0].delay.max(inputs[1].delay);
-        let (name, updates) = if let Some(time) = as_of {
-            let versions = right.columns.iter().position(|column| column.role == Role::Rowtime);
-            let Some(versions) = versions.filter(|_| !outer[1]) else {
-                let help =
-                    "declare a WATERMARK and a PRIMARY KEY for it, and use JOIN or LEFT JOIN";
-                return mistake(place, "this table has no versions", help);
-            };
+        let (name, updates, timely) = if let Some(AsOf { times, .. }) = as_of {
+            if !timely {
+                return mistake(place, &format!("a side of this join {UNTIMELY}"), IN_TIME);
+            }
             self.ordered = true;
-            let work = VersionedJoin { matching, outer: outer[0], times: [time, versions] };
-            (self.bolt("versions", work, &sides, output), inputs[0].changes.updates)
-        } else if let Some(ends) = ends.filter(|_| !updates) {
-            (self.bolt("join", WindowJoin { matching, how, ends }, &sides, output), false)
+            let work = VersionedJoin { matching, outer: outer[0], times: *times };
+            (self.bolt("versions", work, &sides, output), inputs[0].changes.updates, true)
+        } else if let Some(ends) = ends.filter(|_| timely && !updates) {
+            (self.bolt("join", WindowJoin { matching, how, ends }, &sides, output), false, true)
         } else if let Some((times, after, _)) = interval {
             self.ordered |= outer != [false; 2];
             delay += after[0].max(after[1]).max(0);
             let work = IntervalJoin { matching, outer, times, after };
-            (self.bolt("join", work, &sides, output), false)
+            (self.bolt("join", work, &sides, output), false, true)
         } else {
-            let is_outer = outer != [false; 2] || how == JoinType::Anti;
-            match how {
-                JoinType::Both(outer) => {
-                    let work = RegularJoin { matching, outer };
-                    (self.bolt("join", work, &sides, output), updates || is_outer)
+            let anti = how == JoinType::Anti;
+            let name = match how {
+                JoinType::Both(_) => {
+                    self.bolt("join", RegularJoin { matching, outer }, &sides, output)
                 }
-                _ => {
-                    let work = SemiJoin { matching, anti: how == JoinType::Anti };
-                    (self.bolt("join", work, &sides, output), updates || is_outer)
-                }
-            }
+                _ => self.bolt("join", SemiJoin { matching, anti }, &sides, output),
+            };
+            (name, updates || anti || outer != [false; 2], false)
         };
-        let changes = Changes { updates, key: None, trends: Vec::new() };
-        Ok((Stream { from: vec![name], delay, changes }, updates))
+        let changes = after_steps(Changes::unknown(relation.width(), updates, timely), steps);
+        Ok(Stream { from: vec![name], delay, changes })
     }
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use stormglass_engine::api::value::Value;
 use stormglass_sim::settings::Mistake;
 
-use crate::aggregate::{Aggregate, Call};
+use crate::aggregate::{Accumulators, Aggregate, Call};
 use crate::binder::{Binder, Scope};
 use crate::catalog::Table;
 use crate::expression::{EQUAL, Expression, Node, Operation};
@@ -40,8 +40,106 @@ pub(crate) struct Nested {
     width: usize,
     /// What its rows have to have in common with those around.
     on: Vec<Expression>,
-    /// Whether it is one row for each group of rows, which it counts.
-    counts: Option<bool>,
+    /// The columns by which `ORDER BY` sorts it.
+    order: Vec<usize>,
+    /// Whether it has at most one row for each row around.
+    is_single: bool,
+    /// Its row for a row around that has nothing in common with any of its input. Only aggregates
+    /// without `GROUP BY` have one.
+    empty: Option<EmptyGroup>,
+}
+
+/// The result of aggregates over no rows.
+struct EmptyGroup {
+    /// The first value that is selected.
+    value: Value,
+    /// Whether `HAVING` can remove the row of other groups.
+    has_having: bool,
+}
+
+impl Nested {
+    /// A query that does not depend on the one around.
+    fn alone(relation: Relation) -> Nested {
+        let (width, on, order) = (relation.width(), Vec::new(), Vec::new());
+        Nested { relation, width, on, order, is_single: false, empty: None }
+    }
+}
+
+/// The expressions of a query's columns: those that it selects, then those that it only sorts by.
+struct Selection {
+    all: Vec<Expression>,
+    columns: Vec<Column>,
+    /// Number of selected columns.
+    width: usize,
+    /// The columns by which it is sorted.
+    order: Vec<usize>,
+}
+
+impl Selection {
+    /// Finds the columns of `ORDER BY`: a number is a position, and the name of a selected column
+    /// hides that of a table. Other expressions become further columns.
+    fn new(
+        all: Vec<Expression>,
+        columns: Vec<Column>,
+        order: &[SortKey],
+        binder: &Binder<'_>,
+    ) -> Result<Selection, Mistake> {
+        let width = all.len();
+        let selected = |expr: &Expr| {
+            let Syntax::Name(parts) = &expr.what else { return None };
+            let [name] = &parts[..] else { return None };
+            let named = all.iter().zip(&columns).filter(|(_, column)| column.name == name.name);
+            let mut named = named.map(|(one, _)| one);
+            let first = named.next()?;
+            Some(match named.all(|other| other == first) {
+                true => Ok(first.clone()),
+                false => {
+                    let message = format!("several selected columns are called `{}`", name.name);
+                    Err(mistake(&expr.place, message, "name the table, too, or give the position"))
+                }
+            })
+        };
+        let special = |expr: &Expr| selected(expr).or_else(|| (binder.special)(expr));
+        let read = |by: &SortKey| {
+            let Syntax::Number(number) = &by.by.what else {
+                return Binder { special: &special, ..*binder }.read(&by.by);
+            };
+            let found = number.parse::<usize>().ok().and_then(|at| all.get(at.checked_sub(1)?));
+            found.cloned().ok_or_else(|| {
+                let help = format!("a number in ORDER BY is a position from 1 to {width}");
+                mistake(&by.by.place, format!("there is no column {number}"), help)
+            })
+        };
+        let keys = order.iter().map(read).collect::<Result<Vec<_>, _>>()?;
+        let mut selection = Selection { all, columns, width, order: Vec::new() };
+        for (key, by) in keys.into_iter().zip(order) {
+            uncorrelated(&key, &by.by.place)?;
+            let known = selection.all.iter().position(|one| *one == key);
+            selection.order.push(known.unwrap_or(selection.all.len()));
+            if known.is_none() {
+                selection.columns.push(Column::new("", key.ty).with(binder.role(&key)));
+                selection.all.push(key);
+            }
+        }
+        Ok(selection)
+    }
+}
+
+/// Refuses an expression that reads a column of the query around.
+fn uncorrelated(expression: &Expression, place: &Place) -> Result<(), Mistake> {
+    if !expression.is_correlated() {
+        return Ok(());
+    }
+    let message = "a column of the query around is not supported here";
+    Err(mistake(place, message, "it can stand in a comparison in WHERE; or use a join"))
+}
+
+/// Both sides of a condition that compares the query around with this one by `=`: theirs, ours.
+fn correlation(condition: &Expression) -> Option<(&Expression, &Expression)> {
+    let Node::Call(EQUAL, of) = &condition.node else { return None };
+    let is_theirs = |one: &Expression| !one.any(&|node| matches!(node, Node::Column(_)));
+    let both = [(&of[0], &of[1]), (&of[1], &of[0])];
+    both.into_iter().find(|(theirs, ours)| is_theirs(theirs) && !ours.is_correlated())
 }
 
 /// Expressions whose columns are added later have numbers from here on: those of `OVER`, and those
@@ -95,74 +193,61 @@ impl Planner<'_> {
         }
         let inner = Planner { named: &named, ..*self };
         let mut nested = match &query.body {
-            Body::Select(select) => inner.select(select, outer)?,
-            other => {
-                let relation = inner.set(other)?;
-                Nested { width: relation.width(), relation, on: Vec::new(), counts: None }
-            }
+            Body::Select(select) => inner.select(select, &query.order, outer)?,
+            other => ordered(inner.set(other)?, &query.order)?,
         };
         if !query.order.is_empty() || query.limit.is_some() || query.offset > 0 {
-            // What the query around decides by has an order and a limit of its own.
-            let mut of_each = Vec::new();
-            for condition in &nested.on {
-                let column = match &condition.node {
-                    Node::Call(operation, of) if *operation == EQUAL => {
-                        of.iter().find_map(Expression::as_column)
-                    }
-                    _ => None,
-                };
-                let Some(at) = column.filter(|_| query.limit.is_some()) else {
-                    let help = "compare columns with `=`, and add LIMIT";
-                    let message = "a query that depends on the one around cannot be sorted so";
-                    return Err(mistake(&query.place, message, help));
-                };
-                of_each.push(at);
-            }
-            let width = nested.relation.width();
-            nested.relation = inner.sorted(query, nested.relation, of_each)?.first(width);
+            nested = inner.sorted(query, nested)?;
         }
         Ok(nested)
     }
 
-    /// `ORDER BY` and `LIMIT`.
-    /// `of_each` are columns whose values have an order of their own.
-    fn sorted(
-        &self,
-        query: &Query,
-        relation: Relation,
-        of_each: Vec<usize>,
-    ) -> Result<Relation, Mistake> {
-        let scope = Scope(relation.columns.iter().map(|of| (None, of.clone())).collect());
-        let binder = Binder { scope: &scope, outer: None, special: &|_| None };
-        let order = &query.order;
-        let by = order.iter().map(|by| binder.read(&by.by)).collect::<Result<Vec<_>, _>>()?;
-        let in_time = by.first().is_some_and(|by| binder.role(by) == Role::Rowtime)
-            && (!order[0].descending && order[0].nulls_first);
-        if query.limit.is_none() && !in_time && !self.ends {
-            let place = order.first().map_or(&query.place, |by| &by.by.place);
-            let help = "add LIMIT, or sort by event time first, ascending";
+    /// `ORDER BY`, `LIMIT` and `OFFSET`.
+    fn sorted(&self, query: &Query, nested: Nested) -> Result<Nested, Mistake> {
+        // Each row of the query around has an order and a limit of its own.
+        let mut of_each = Vec::new();
+        for condition in &nested.on {
+            let Some((_, ours)) = correlation(condition).filter(|_| query.limit.is_some()) else {
+                let help = "compare columns with `=`, and add LIMIT";
+                let message = "a query that depends on the one around cannot be sorted so";
+                return Err(mistake(&query.place, message, help));
+            };
+            of_each.push(ours.clone());
+        }
+        let width = if nested.on.is_empty() { nested.width } else { nested.relation.width() };
+        let (mut relation, partition) = nested.relation.keyed(of_each);
+        let order = nested.order.iter().zip(&query.order);
+        let order: Vec<Order> = order.map(|(at, by)| key(&relation, *at, by)).collect();
+        let is_time = |by: &Order| relation.columns[by.column].role == Role::Rowtime;
+        let in_time = order.first().is_some_and(|by| is_time(by) && !by.descending);
+        if query.limit.is_none() && !(self.ends || in_time && query.offset == 0) {
+            let place = query.order.first().map_or(&query.place, |by| &by.by.place);
+            let help = match query.offset {
+                0 => "add LIMIT, or sort by event time first, ascending",
+                _ => "OFFSET needs a LIMIT",
+            };
             return Err(mistake(place, "a stream without end cannot be sorted like this", help));
         }
-        let count = by.len();
-        let all = by.into_iter().chain([Expression::literal(0_i64, SqlType::Int)]).collect();
-        let (relation, mut places) = relation.keyed(all);
-        let mut partition = places.split_off(count);
-        if !of_each.is_empty() {
-            partition = of_each;
-        }
-        let order: Vec<Order> =
-            places.iter().zip(order).map(|(at, by)| key(&relation, *at, by)).collect();
-        let mut columns = relation.columns.clone();
-        let operator = match query.limit {
-            None => Operator::Sort(order),
-            Some(limit) => {
-                columns.push(Column::new("", SqlType::BigInt));
-                let from = i64::from(query.offset);
-                let to = from + i64::from(limit);
-                Operator::Rank { partition, order, from: from + 1, to, numbered: true }
+        let operator = match (query.limit, i64::from(query.offset)) {
+            (None, 0) => Operator::Sort(order),
+            (limit, offset) => {
+                // The first rows of all are found without waiting for event time.
+                let times = relation.columns.iter_mut().filter(|of| of.role == Role::Rowtime);
+                times.for_each(|column| column.role = Role::Plain);
+                let to = limit.map_or(i64::MAX, |limit| offset + i64::from(limit));
+                Operator::Rank { partition, order, from: offset + 1, to, numbered: true }
             }
         };
-        Ok(Relation { operator, inputs: vec![relation], columns })
+        let mut columns = relation.columns.clone();
+        if matches!(operator, Operator::Rank { .. }) {
+            columns.push(Column::new("", SqlType::BigInt));
+        }
+        Ok(Nested {
+            relation: Relation { operator, inputs: vec![relation], columns }.first(width),
+            is_single: nested.is_single || query.limit.is_some_and(|limit| limit <= 1),
+            empty: nested.empty.filter(|_| query.offset == 0 && query.limit != Some(0)),
+            ..nested
+        })
     }
 
     /// Rows that are written down.
@@ -181,9 +266,14 @@ impl Planner<'_> {
         let width = read[0].len();
         let mut columns = Vec::new();
         for at in 0..width {
-            let types = read.iter().map(|row| row[at].ty);
-            let ty = types.reduce(|a, b| a.common(b).unwrap_or(SqlType::Null));
-            columns.push(Column::new(format!("EXPR${at}"), ty.unwrap_or(SqlType::Null)));
+            let mut ty = SqlType::Null;
+            for (row, values) in rows.iter().zip(&read) {
+                ty = ty.common(values[at].ty).ok_or_else(|| {
+                    let message = format!("{ty} and {} have no common type", values[at].ty);
+                    mistake(&row[at].place, message, "use CAST(... AS ...)")
+                })?;
+            }
+            columns.push(Column::new(format!("EXPR${at}"), ty));
         }
         let mut all = Vec::new();
         for (row, values) in rows.iter().zip(read) {
@@ -197,17 +287,22 @@ impl Planner<'_> {
         Ok(Relation { operator: Operator::Values(all.into()), inputs: Vec::new(), columns })
     }
 
-    fn select(&self, select: &Select, outer: Option<&Scope>) -> Result<Nested, Mistake> {
-        let (relation, scope) = self.sources(select, outer)?;
+    fn select(
+        &self,
+        select: &Select,
+        order: &[SortKey],
+        outer: Option<&Scope>,
+    ) -> Result<Nested, Mistake> {
+        let (relation, scope) = self.sources(select)?;
         let (relation, on) = match &select.filter {
             Some(condition) => self.filtered(relation, &scope, outer, condition)?,
             None => (relation, Vec::new()),
         };
         let is_plain = select.group.is_empty() && select.having.is_none();
-        let nested = if is_plain && !self.aggregates(select, &scope) {
-            self.plain(select, relation, &scope, outer, on)?
+        let nested = if is_plain && !self.aggregates((select, order), (&scope, outer)) {
+            self.plain((select, order), relation, (&scope, outer), on)?
         } else {
-            self.grouped(select, relation, (&scope, outer), on)?
+            self.grouped((select, order), relation, (&scope, outer), on)?
         };
         if !select.distinct {
             return Ok(nested);
@@ -216,11 +311,19 @@ impl Planner<'_> {
             let message = "DISTINCT is not supported where a query depends on the one around";
             return Err(mistake(&select.place, message, "use GROUP BY"));
         }
+        if let Some((_, by)) = nested.order.iter().zip(order).find(|(at, _)| **at >= nested.width) {
+            let message = "with DISTINCT, rows can be sorted only by what is selected";
+            return Err(mistake(&by.by.place, message, "select it, too"));
+        }
         Ok(Nested { relation: nested.relation.first(nested.width).distinct(), ..nested })
     }
 
     /// Whether a query without `GROUP BY` has aggregates.
-    fn aggregates(&self, select: &Select, scope: &Scope) -> bool {
+    fn aggregates(
+        &self,
+        (select, order): (&Select, &[SortKey]),
+        (scope, outer): (&Scope, Option<&Scope>),
+    ) -> bool {
         let found = std::cell::Cell::new(false);
         let null = || Some(Ok(Expression::literal(Value::Null, SqlType::Null)));
         let special = |expr: &Expr| match &expr.what {
@@ -233,12 +336,14 @@ impl Planner<'_> {
             Syntax::Call(_) | Syntax::Query(_) => null(),
             _ => None,
         };
-        let binder = Binder { scope, outer: None, special: &special };
-        for item in &select.items {
-            if let Item::One(expr, _) = item {
-                // Its mistakes are reported when it is read for good.
-                let _ = binder.read(expr);
-            }
+        let binder = Binder { scope, outer, special: &special };
+        let items = select.items.iter().filter_map(|item| match item {
+            Item::One(expr, _) => Some(expr),
+            Item::All(..) => None,
+        });
+        for expr in items.chain(order.iter().map(|by| &by.by)) {
+            // Its mistakes are reported when it is read for good.
+            let _ = binder.read(expr);
         }
         found.get()
     }
@@ -261,12 +366,17 @@ impl Planner<'_> {
                 Some((of, query, negated)) => {
                     let inner = Binder { special: &|_| None, ..binder };
                     let of = of.map(|of| inner.read(of)).transpose()?;
+                    of.iter().try_for_each(|of| uncorrelated(of, &condition.place))?;
                     exist.push(((of, query, negated), &condition.place));
                 }
                 None => {
                     let read = binder.condition(condition)?;
-                    let is_outer = read.any(&|node| matches!(node, Node::Outer(_)));
-                    if is_outer { &mut on } else { &mut plain }.extend(read.conditions());
+                    if read.any(&|node| matches!(node, Node::Column(at) if *at >= VALUES)) {
+                        uncorrelated(&read, &condition.place)?;
+                    }
+                    for one in read.conditions() {
+                        if one.is_correlated() { &mut on } else { &mut plain }.push(one);
+                    }
                 }
             }
         }
@@ -292,27 +402,39 @@ impl Planner<'_> {
     ) -> Option<Result<Expression, Mistake>> {
         let Syntax::Query(query) = &expr.what else { return None };
         Some(self.nested(query, Some(scope)).and_then(|nested| {
-            if nested.counts.is_none() || nested.width != 1 {
-                let help = "select one aggregate, such as MAX(...)";
+            if nested.width != 1 {
+                let message = format!("the query selects {} columns", nested.width);
+                return Err(mistake(&query.place, message, "select one column"));
+            }
+            if !nested.is_single {
+                let help = "select one aggregate, such as MAX(...), or add LIMIT 1";
                 return Err(mistake(&query.place, "this query can have several rows", help));
             }
             let mut values = values.borrow_mut();
-            let ty = nested.relation.columns[0].ty;
-            let column = Expression::column(VALUES + values.len(), ty);
-            // No row to count is no row at all, unless the query around says of what.
-            let counts = nested.counts == Some(true) && !nested.on.is_empty();
-            values.push(nested);
-            Ok(match counts {
-                true => {
-                    let none = Expression::literal(0_i64, ty);
-                    Expression::call(Operation::Coalesce, vec![column, none], ty)
+            let columns = &nested.relation.columns;
+            let (ty, at) = (columns[0].ty, VALUES + 2 * values.len());
+            let value = Expression::column(at, ty);
+            let value = match nested.empty.as_ref().filter(|empty| empty.value != Value::Null) {
+                None => value,
+                Some(EmptyGroup { has_having: true, .. }) => {
+                    let message = "HAVING is not supported here if it holds for no rows at all";
+                    return Err(mistake(&query.place, message, "use CASE WHEN instead"));
                 }
-                false => column,
-            })
+                Some(empty) => {
+                    // The last column is compared with `=`: it is null only without a partner.
+                    let last = Expression::column(at + 1, columns[columns.len() - 1].ty);
+                    let is_missing = Expression::test(Operation::IsNull, vec![last]);
+                    let empty = Expression::literal(empty.value.clone(), ty);
+                    Expression::call(Operation::Case, vec![is_missing, empty, value], ty)
+                }
+            };
+            values.push(nested);
+            Ok(value)
         }))
     }
 
-    /// Adds the values of queries as columns, and says where they are.
+    /// Adds the columns of queries that are values. Says where the first and the last one of each
+    /// are.
     fn with_values(
         &self,
         mut relation: Relation,
@@ -322,6 +444,7 @@ impl Planner<'_> {
         for nested in values {
             places.push(relation.width());
             relation = join(relation, nested, JoinType::Both([true, false]));
+            places.push(relation.width() - 1);
         }
         (relation, move |at| if at >= VALUES { places[at - VALUES] } else { at })
     }
@@ -335,6 +458,15 @@ impl Planner<'_> {
         place: &Place,
     ) -> Result<Relation, Mistake> {
         let mut nested = self.nested(query, Some(scope))?;
+        if nested.empty.is_some() {
+            let message = "IN and EXISTS are not supported with aggregates that depend on the \
+                           query around and have no GROUP BY";
+            return Err(mistake(
+                place,
+                message,
+                "compare with the query's value: x = (SELECT ...)",
+            ));
+        }
         if let Some(of) = of {
             if nested.width != 1 {
                 let message = format!("the query selects {} columns", nested.width);
@@ -363,12 +495,12 @@ impl Planner<'_> {
         Ok(join(relation, nested, how))
     }
 
-    /// The expressions that a query selects, with the names and roles of their columns.
+    /// The expressions that a query selects and sorts by, and their columns.
     fn items(
         &self,
-        select: &Select,
+        (select, order): (&Select, &[SortKey]),
         binder: &Binder<'_>,
-    ) -> Result<(Vec<Expression>, Vec<Column>), Mistake> {
+    ) -> Result<Selection, Mistake> {
         let (mut all, mut columns) = (Vec::new(), Vec::new());
         for item in &select.items {
             let (expr, alias) = match item {
@@ -398,22 +530,19 @@ impl Planner<'_> {
                 }
                 _ => format!("EXPR${}", all.len()),
             };
-            columns.push(Column::new(name, read.ty).with(match read.as_column() {
-                Some(at) if at < binder.scope.0.len() => binder.scope.0[at].1.role,
-                _ => Role::Plain,
-            }));
+            uncorrelated(&read, &expr.place)?;
+            columns.push(Column::new(name, read.ty).with(binder.role(&read)));
             all.push(read);
         }
-        Ok((all, columns))
+        Selection::new(all, columns, order, binder)
     }
 
     /// A query without groups.
     fn plain(
         &self,
-        select: &Select,
+        (select, order): (&Select, &[SortKey]),
         relation: Relation,
-        scope: &Scope,
-        outer: Option<&Scope>,
+        (scope, outer): (&Scope, Option<&Scope>),
         on: Vec<Expression>,
     ) -> Result<Nested, Mistake> {
         let (values, overs) = (RefCell::new(Vec::new()), RefCell::new(Vec::new()));
@@ -421,17 +550,17 @@ impl Planner<'_> {
         let inner = Binder { scope, outer, special: &|_| None };
         let special = |expr: &Expr| over(expr, &inner, &overs).or_else(|| below(expr));
         let binder = Binder { special: &special, ..inner };
-        let (all, columns) = self.items(select, &binder)?;
+        let mut selection = self.items((select, order), &binder)?;
         let (relation, places) = self.with_values(relation, values.into_inner());
-        let (relation, over) = with_overs(relation, overs.into_inner())?;
-        let all: Vec<Expression> = all.iter().map(|one| one.moved(&places).moved(&over)).collect();
-        Ok(projected(relation, all, columns, on, None))
+        let (relation, over) = with_overs(relation, overs.into_inner(), !on.is_empty())?;
+        selection.all.iter_mut().for_each(|one| *one = one.moved(&places).moved(&over));
+        Ok(projected(relation, selection, on))
     }
 
     /// A query with groups.
     fn grouped(
         &self,
-        select: &Select,
+        (select, order): (&Select, &[SortKey]),
         relation: Relation,
         (scope, outer): (&Scope, Option<&Scope>),
         on: Vec<Expression>,
@@ -444,29 +573,24 @@ impl Planner<'_> {
         }
         let (relation, scope) = with_windows(select, relation, scope)?;
         let scope = &scope;
-        let of_window = |expr: &Expr| window_part(expr, scope).map(Ok);
+        let of_window = |expr: &Expr| window_part(expr, select, scope);
         let plain = Binder { scope, outer, special: &of_window };
         let mut keys = Vec::new();
         for by in &select.group {
             match window_call(by) {
                 Some(_) => keys.extend(WINDOW.iter().filter_map(|role| with_role(scope, *role))),
-                None => keys.push(plain.read(by)?),
+                None => {
+                    let key = plain.read(by)?;
+                    uncorrelated(&key, &by.place)?;
+                    keys.push(key);
+                }
             }
         }
         let own = keys.len();
         // What the query around decides by makes groups, too.
         let mut around = Vec::new();
         for condition in on {
-            let equal = match &condition.node {
-                Node::Call(operation, of) if *operation == EQUAL => Some((&of[0], &of[1])),
-                _ => None,
-            };
-            let is_outer = |one: &Expression| one.any(&|node| matches!(node, Node::Outer(_)));
-            let Some((theirs, ours)) = equal.and_then(|(a, b)| match (is_outer(a), is_outer(b)) {
-                (true, false) => Some((a, b)),
-                (false, true) => Some((b, a)),
-                _ => None,
-            }) else {
+            let Some((theirs, ours)) = correlation(&condition) else {
                 let help = "only equality is possible here";
                 return Err(mistake(&select.place, "this query depends on another one", help));
             };
@@ -495,6 +619,9 @@ impl Planner<'_> {
             match plain.read(expr) {
                 Ok(read) => match keys.iter().position(|key| *key == read) {
                     Some(at) => Some(Ok(Expression::column(at, read.ty))),
+                    None if is_name && read.is_correlated() => {
+                        uncorrelated(&read, &expr.place).err().map(Err)
+                    }
                     None if is_name => {
                         let name = match &expr.what {
                             Syntax::Name(parts) => parts.last().map(|part| part.name.as_str()),
@@ -522,31 +649,59 @@ impl Planner<'_> {
         let groups = Scope(columns.iter().map(|column| (None, column.clone())).collect());
         let overs = RefCell::new(Vec::new());
         let inner = Binder { scope: &groups, outer: None, special: &special };
-        let with_over = |expr: &Expr| over(expr, &inner, &overs).or_else(|| special(expr));
+        let values = RefCell::new(Vec::new());
+        let with_value =
+            |expr: &Expr| self.value(expr, &Scope::default(), &values).or_else(|| special(expr));
+        let with_over = |expr: &Expr| over(expr, &inner, &overs).or_else(|| with_value(expr));
         let binder = Binder { special: &with_over, ..inner };
-        let (all, names) = self.items(select, &binder)?;
-        let having = select.having.as_ref().map(|having| inner.condition(having)).transpose()?;
-        let calls = calls.into_inner();
+        let mut selection = self.items((select, order), &binder)?;
+        let of_groups = Binder { special: &with_value, ..inner };
+        let having = select.having.as_ref().map(|of| of_groups.condition(of)).transpose()?;
+        let (calls, values, overs) = (calls.into_inner(), values.into_inner(), overs.into_inner());
         columns.extend(calls.iter().map(|call| Column::new("", call.ty)));
-        // Whether it only counts decides what there is if there is nothing.
-        let counts = match all[..] {
-            [Expression { node: Node::Column(at), .. }] if at >= places.len() => {
-                calls.get(at - places.len()).is_some_and(|call| call.function == Aggregate::Count)
-            }
-            _ => false,
-        };
+        let accumulators = Accumulators { calls: calls.clone().into(), retracts: false };
+        let no_rows =
+            [vec![Value::Null; places.len()], accumulators.results(&accumulators.start())];
+        let no_rows = no_rows.concat();
         let operator = Operator::Group { keys: places, calls };
-        let relation = Relation { operator, inputs: vec![input], columns };
-        let relation =
-            relation.filter(having.into_iter().flat_map(Expression::conditions).collect());
-        let (relation, over) = with_overs(relation, overs.into_inner())?;
-        let all = all.iter().map(|one| one.moved(&over)).collect();
+        let mut relation = Relation { operator, inputs: vec![input], columns };
+        // In a stream, aggregates over no rows have a row only if the query around asks for it.
+        let mut empty = None;
+        if own == 0 && !around.is_empty() {
+            if !values.is_empty() || !overs.is_empty() {
+                let message = "aggregates that depend on the query around cannot be combined with \
+                               OVER or with a further query";
+                return Err(mistake(&select.place, message, "use a join"));
+            }
+            let stays = having.as_ref().is_none_or(|having| having.holds(&no_rows) == Ok(true));
+            let value = selection.all[0].value(&no_rows).unwrap_or(Value::Null);
+            empty = stays.then_some(EmptyGroup { value, has_having: having.is_some() });
+        } else if own == 0 && self.ends {
+            relation = sets::or_else(relation, no_rows);
+        }
+        let (relation, places) = self.with_values(relation, values);
+        let having = having.into_iter().flat_map(|of| of.moved(&places).conditions());
+        let (relation, over) =
+            with_overs(relation.filter(having.collect()), overs, !around.is_empty())?;
+        selection.all.iter_mut().for_each(|one| *one = one.moved(&places).moved(&over));
         let on = around.into_iter().map(|(theirs, at)| {
             let ty = theirs.ty;
             Expression::test(EQUAL, vec![theirs, Expression::column(at, ty)])
         });
-        Ok(projected(relation, all, names, on.collect(), (own == 0).then_some(counts)))
+        Ok(Nested { is_single: own == 0, empty, ..projected(relation, selection, on.collect()) })
     }
+}
+
+/// Finds the columns by which the result of a set operation is sorted.
+fn ordered(relation: Relation, order: &[SortKey]) -> Result<Nested, Mistake> {
+    if order.is_empty() {
+        return Ok(Nested::alone(relation));
+    }
+    let scope = Scope(relation.columns.iter().map(|of| (None, of.clone())).collect());
+    let binder = Binder { scope: &scope, outer: None, special: &|_| None };
+    let all = relation.columns.iter().enumerate().map(|(at, of)| Expression::column(at, of.ty));
+    let selection = Selection::new(all.collect(), relation.columns.clone(), order, &binder)?;
+    Ok(projected(relation, selection, Vec::new()))
 }
 
 fn key(relation: &Relation, column: usize, by: &SortKey) -> Order {
@@ -570,14 +725,21 @@ fn with_role(scope: &Scope, role: Role) -> Option<Expression> {
     Some(Expression::column(at, scope.0[at].1.ty))
 }
 
-/// `TUMBLE_START(time, ...)` and the like.
-fn window_part(expr: &Expr, scope: &Scope) -> Option<Expression> {
+/// `TUMBLE_START(time, ...)` and the like, which repeat the window of `GROUP BY`.
+fn window_part(expr: &Expr, select: &Select, scope: &Scope) -> Option<Result<Expression, Mistake>> {
     let Syntax::Call(call) = &expr.what else { return None };
     let name = call.name.name.to_ascii_uppercase();
     let (kind, part) = name.split_once('_')?;
     let parts = ["START", "END", "ROWTIME"];
     let at = parts.iter().position(|other| *other == part)?;
-    ["TUMBLE", "HOP", "SESSION"].contains(&kind).then(|| with_role(scope, WINDOW[at]))?
+    let window = select.group.iter().find_map(window_call)?;
+    let binder = Binder { scope, outer: None, special: &|_| None };
+    let args = |of: &Function| of.args.iter().map(|of| binder.read(of).ok()).collect::<Vec<_>>();
+    if !window.name.name.eq_ignore_ascii_case(kind) || args(window) != args(call) {
+        let message = format!("{name} names another window than GROUP BY");
+        return Some(Err(mistake(&expr.place, message, "give both the same kind and arguments")));
+    }
+    with_role(scope, WINDOW[at]).map(Ok)
 }
 
 /// Adds the windows that stand in `GROUP BY`.
@@ -589,6 +751,9 @@ fn with_windows(
     let Some(call) = select.group.iter().find_map(window_call) else {
         return Ok((relation, scope.clone()));
     };
+    if let Some(second) = select.group.iter().filter_map(window_call).nth(1) {
+        return Err(mistake(&second.name.place, "GROUP BY has two windows", "remove one of them"));
+    }
     let Some((time, lengths)) = call.args.split_first() else {
         let help = "write TUMBLE(time, INTERVAL '10' SECOND)";
         return Err(mistake(&call.name.place, "a window has a time and a length", help));
@@ -601,7 +766,7 @@ fn with_windows(
         time: time.clone(),
         lengths: lengths.iter().map(|length| (None, length.clone())).collect(),
     };
-    let relation = from::windows(&call, relation, scope)?;
+    let relation = from::windows(&call, relation, scope, true)?;
     let tables = scope.0.iter().map(|(table, column)| (table.clone(), column.name.clone()));
     let unnamed = std::iter::repeat((None, String::new()));
     let columns = relation.columns.iter().zip(tables.chain(unnamed));
@@ -623,12 +788,20 @@ fn aggregate(
         return refuse(&format!("has {} arguments", call.args.len()), &help);
     }
     let mut of = call.args.iter().map(|one| binder.read(one)).collect::<Result<Vec<_>, _>>()?;
+    if function.is_ranking() && (call.distinct || call.filter.is_some()) {
+        return refuse("takes neither DISTINCT nor FILTER", "remove it");
+    }
+    if function == Aggregate::Listing
+        && of.get(1).is_some_and(|of| of.as_literal().and_then(Value::as_str).is_none())
+    {
+        return refuse("has a fixed text as its separator", "write LISTAGG(column, ', ')");
+    }
     if let (Aggregate::Lag(_), Some(offset)) = (function, of.get(1)) {
         let offset = offset.as_literal().and_then(Value::as_int);
-        let Some(offset) = offset.and_then(|offset| usize::try_from(offset).ok()) else {
+        let Some(offset) = offset.and_then(|offset| u32::try_from(offset).ok()) else {
             return refuse("looks a fixed number of rows back", "write LAG(column, 1)");
         };
-        function = Aggregate::Lag(offset);
+        function = Aggregate::Lag(offset as usize);
         of.truncate(1);
     }
     let Some(ty) = function.gives(of.first().map(|of| of.ty)) else {
@@ -636,6 +809,7 @@ fn aggregate(
         return refuse(&format!("cannot take {ty}"), "cast it to DOUBLE");
     };
     let filter = call.filter.as_ref().map(|filter| binder.condition(filter)).transpose()?;
+    of.iter().chain(&filter).try_for_each(|one| uncorrelated(one, &call.name.place))?;
     Ok(Call { function, of, distinct: call.distinct, filter, ty })
 }
 
@@ -666,7 +840,10 @@ fn over_call(
         let help = "use an aggregate, ROW_NUMBER, RANK, DENSE_RANK or LAG";
         return refuse(format!("{name} is not supported with OVER"), help);
     };
-    let read = |of: &Expr| binder.read(of);
+    let read = |of: &Expr| {
+        let read = binder.read(of)?;
+        uncorrelated(&read, &of.place).map(|()| read)
+    };
     let partition = over.partition.iter().map(read).collect::<Result<Vec<_>, _>>()?;
     let mut order = Vec::new();
     for by in &over.order {
@@ -684,7 +861,10 @@ fn over_call(
             Some(of) => {
                 let read = read(of)?;
                 let number = read.as_literal().and_then(Value::as_int);
-                let number = number.filter(|_| (read.ty == SqlType::Interval) != frame.rows);
+                let number = number.filter(|number| match frame.rows {
+                    true => read.ty == SqlType::Int && *number >= 0,
+                    false => read.ty == SqlType::Interval && *number >= 0,
+                });
                 let Some(number) = number else {
                     let help = "write ROWS 2 PRECEDING or RANGE INTERVAL '2' SECOND PRECEDING";
                     return Err(mistake(&of.place, "a window cannot begin there", help));
@@ -701,10 +881,15 @@ fn over_call(
 fn with_overs(
     relation: Relation,
     overs: Vec<(OverCall, Call, Place)>,
+    is_correlated: bool,
 ) -> Result<(Relation, impl Fn(usize) -> usize + use<>), Mistake> {
     let mut first = usize::MAX;
     let mut result = relation;
     if let Some((over, _, place)) = overs.first().cloned() {
+        if is_correlated {
+            let message = "OVER is not supported where a query depends on the one around";
+            return Err(mistake(&place, message, "use PARTITION BY and a join"));
+        }
         if let Some((_, _, place)) = overs.iter().find(|(other, ..)| !other.is_like(&over)) {
             let help = "use one sub-query for each";
             return Err(mistake(place, "all OVER of a query have to be the same", help));
@@ -730,19 +915,14 @@ fn with_overs(
 }
 
 /// Selects expressions, and behind them what the query around needs.
-fn projected(
-    relation: Relation,
-    mut all: Vec<Expression>,
-    mut columns: Vec<Column>,
-    on: Vec<Expression>,
-    counts: Option<bool>,
-) -> Nested {
-    let width = all.len();
+fn projected(relation: Relation, selection: Selection, on: Vec<Expression>) -> Nested {
+    let Selection { mut all, mut columns, width, order } = selection;
+    let first = all.len();
     let more = RefCell::new(Vec::<usize>::new());
     let place = |at: usize| {
         let mut more = more.borrow_mut();
         let known = more.iter().position(|other| *other == at);
-        width
+        first
             + known.unwrap_or_else(|| {
                 more.push(at);
                 more.len() - 1
@@ -754,7 +934,7 @@ fn projected(
         all.push(Expression::column(at, column.ty));
         columns.push(Column { name: String::new(), ..column.clone() });
     }
-    Nested { relation: relation.step(Step::Project(all), columns), width, on, counts }
+    Nested { width, on, order, ..Nested::alone(relation.step(Step::Project(all), columns)) }
 }
 
 /// Joins a relation with a query that knows its columns.

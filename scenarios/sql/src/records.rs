@@ -74,6 +74,7 @@ impl Table {
         let mut missing = 0;
         for (at, (column, computed)) in table.columns.iter().zip(&table.computed).enumerate() {
             row.push(match computed {
+                Some(_) if !table.needed[at] => Value::Null,
                 Some(computed) => computed.value(&row).map_err(|error| error.0)?,
                 None => match fields.next() {
                     None => {
@@ -95,6 +96,13 @@ impl Table {
             let stored = table.computed.iter().filter(|computed| computed.is_none()).count();
             return Err(format!("it has {} values, but {stored} columns", stored + more - missing));
         }
+        // The deletion of an upsert needs only the key.
+        let is_whole = table.mode != Mode::Upsert || change.adds();
+        let declared = table.not_null.iter().filter(|_| is_whole).map(|at| (at, "NOT NULL"));
+        let mut required = table.key.iter().map(|at| (at, "in the PRIMARY KEY")).chain(declared);
+        if let Some((at, rule)) = required.find(|(at, _)| row[**at] == Value::Null) {
+            return Err(format!("`{}` is {rule}, but has no value", table.columns[*at].name));
+        }
         row.insert(0, coded(change));
         Ok(Some(row))
     }
@@ -103,6 +111,18 @@ impl Table {
 impl Spout for TableSpout {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&self.fields.iter().map(String::as_str).collect::<Vec<_>>());
+    }
+    fn record_key(&self, text: &str) -> Option<Vec<Value>> {
+        let table = &self.table;
+        if table.key.is_empty() && table.mode == Mode::Insert {
+            return None;
+        }
+        let row = table.read(text).ok()??.split_off(1);
+        // Without a primary key, a change finds its row by all values.
+        Some(match table.key.is_empty() {
+            true => row,
+            false => table.key.iter().map(|at| row[*at].clone()).collect(),
+        })
     }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
         let read = self.table.read(&record.text).map_err(|why| {

@@ -283,7 +283,7 @@ impl Regex {
         Ok(found.map(|(start, end)| text[start..end].iter().collect()))
     }
 
-    /// Puts something else in place of each match; `$1` is its first group.
+    /// Puts something else in place of each match. As in Flink, `$1` is no group there.
     pub(crate) fn replace(&self, text: &str, with: &str) -> Result<String, String> {
         let text: Vec<char> = text.chars().collect();
         let (mut result, mut at) = (String::new(), 0);
@@ -291,19 +291,7 @@ impl Regex {
             let Some(groups) = self.find(&text, at)? else { break };
             let (start, end) = groups[0].unwrap_or((at, at));
             result.extend(&text[at..start]);
-            let mut letters = with.chars().peekable();
-            while let Some(letter) = letters.next() {
-                let digit = letters.peek().and_then(|digit| digit.to_digit(10));
-                match (letter, digit) {
-                    ('$', Some(digit)) => {
-                        letters.next();
-                        let group = groups.get(digit as usize).copied().flatten();
-                        group.into_iter().for_each(|(a, b)| result.extend(&text[a..b]));
-                    }
-                    ('\\', _) => result.extend(letters.next()),
-                    _ => result.push(letter),
-                }
-            }
+            result += with;
             // An empty match moves on by one character.
             if end == start {
                 result.extend(text.get(end));

@@ -91,6 +91,16 @@ pub(crate) struct Frame {
     pub(crate) before: Option<i64>,
 }
 
+/// A temporal join: each left row meets the version that the right side had at its time.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct AsOf {
+    /// The columns with the event times of both sides.
+    pub(crate) times: [usize; 2],
+    /// The conditions that find the versions of a key, by their positions among all conditions.
+    /// The others decide whether the valid version is joined.
+    pub(crate) keys: Vec<usize>,
+}
+
 /// An operator. Columns are given by their numbers.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) enum Operator {
@@ -104,8 +114,7 @@ pub(crate) enum Operator {
         how: JoinType,
         /// Over the columns of both sides.
         on: Vec<Expression>,
-        /// For the version at a time of the left row: its column.
-        as_of: Option<usize>,
+        as_of: Option<AsOf>,
         place: Place,
     },
     Group {
@@ -245,7 +254,12 @@ impl Relation {
             return self;
         }
         match &mut self.operator {
-            Operator::Step(step @ (Step::Project(_) | Step::Extend(_) | Step::Filter(_))) => {
+            // The inner conditions stay first: they may keep a row from failing the outer ones.
+            Operator::Step(Step::Filter(inner)) => {
+                let all = [inner.clone().conditions(), conditions].concat();
+                Relation { columns: self.columns, ..self.inputs.remove(0).filter(all) }
+            }
+            Operator::Step(step @ (Step::Project(_) | Step::Extend(_))) => {
                 let below = self.inputs.remove(0);
                 let conditions = match step {
                     Step::Project(row) => conditions.iter().map(|one| one.over(row)).collect(),
@@ -285,8 +299,8 @@ impl Relation {
         let left = self.inputs[0].width();
         // A row without a partner fails a condition on what the partner would have.
         for condition in &conditions {
-            outer[0] &= !condition.needs(&|at| at >= left);
-            outer[1] &= !condition.needs(&|at| at < left);
+            outer[0] &= !condition.cannot_be(true, &|at| at >= left);
+            outer[1] &= !condition.cannot_be(true, &|at| at < left);
         }
         let (mut below, mut above) = ([Vec::new(), Vec::new()], Vec::new());
         for condition in conditions {
@@ -365,13 +379,16 @@ pub(crate) fn trim(relation: &mut Relation, needed: &[bool], tables: &mut [Vec<b
             };
             match step {
                 Step::Filter(one) | Step::Repeat(one) => reads(&mut wanted, one),
-                Step::Project(all) => {
-                    let all = all.iter().zip(needed).filter(|(_, needed)| **needed);
-                    all.for_each(|(one, _)| reads(&mut wanted, one));
-                }
-                Step::Extend(more) => {
-                    let more = more.iter().zip(&needed[width..]).filter(|(_, needed)| **needed);
-                    more.for_each(|(one, _)| reads(&mut wanted, one));
+                Step::Project(all) | Step::Extend(all) => {
+                    let needed = &needed[needed.len() - all.len()..];
+                    for (one, needed) in all.iter_mut().zip(needed) {
+                        if *needed {
+                            reads(&mut wanted, one);
+                        } else if matches!(one.node, Node::Call(..)) {
+                            // Its columns may not be read, and it could fail without them.
+                            one.node = Node::Literal(Value::Null);
+                        }
+                    }
                 }
                 Step::Windows(at, _) => wanted[*at] = true,
                 Step::LookUp { .. } => wanted.fill(true),
@@ -392,11 +409,10 @@ pub(crate) fn trim(relation: &mut Relation, needed: &[bool], tables: &mut [Vec<b
         Operator::Table(at) => {
             tables[*at].iter_mut().zip(needed).for_each(|(read, needed)| *read |= needed);
         }
-        Operator::Join { on, as_of, .. } => {
+        Operator::Join { on, .. } => {
             let mut wanted = needed.to_vec();
             wanted.resize(widths[0] + widths[1], false);
             on.iter().for_each(|one| reads(&mut wanted, one));
-            as_of.iter().for_each(|at| wanted[*at] = true);
             // How both are joined can depend on columns with a role.
             let columns = relation.inputs.iter().flat_map(|input| &input.columns);
             let roles = columns.map(|column| column.role != Role::Plain);
@@ -413,11 +429,10 @@ pub(crate) fn trim(relation: &mut Relation, needed: &[bool], tables: &mut [Vec<b
 /// Least and most number that a condition allows for a column.
 fn limits(condition: &Expression, column: usize) -> Option<(i64, i64)> {
     let Node::Call(Operation::Compare(orders), of) = &condition.node else { return None };
-    let plain = |one: &Expression| match &one.node {
-        Node::Call(Operation::Cast { .. }, of) => of[0].clone(),
-        _ => one.clone(),
-    };
-    let (a, b) = (plain(&of[0]), plain(&of[1]));
+    let (a, b) = (&of[0], &of[1]);
+    if !a.ty.is_integer() {
+        return None;
+    }
     let (limit, orders) = match (a.as_column(), b.as_column()) {
         (Some(at), None) if at == column => (b.as_literal()?.as_int()?, *orders),
         (None, Some(at)) if at == column => {
@@ -428,9 +443,9 @@ fn limits(condition: &Expression, column: usize) -> Option<(i64, i64)> {
     Some(match orders {
         [false, true, false] => (limit, limit),
         [true, true, false] => (1, limit),
-        [true, false, false] => (1, limit - 1),
+        [true, false, false] => (1, limit.saturating_sub(1)),
         [false, true, true] => (limit, i64::MAX),
-        [false, false, true] => (limit + 1, i64::MAX),
+        [false, false, true] => (limit.saturating_add(1), i64::MAX),
         _ => return None,
     })
 }
@@ -471,7 +486,11 @@ pub(crate) fn equality(
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Trend {
     Constant,
+    /// Never null.
+    Counts,
+    /// Null at first, perhaps.
     Rises,
+    /// Null at first, perhaps.
     Falls,
     Unknown,
 }
@@ -481,16 +500,37 @@ pub(crate) enum Trend {
 pub(crate) struct Changes {
     /// Whether rows are updated or deleted.
     pub(crate) updates: bool,
+    /// Whether a row can go without another one of the same `key` taking its place.
+    pub(crate) deletes: bool,
+    /// Whether rows come in step with the watermark. Those of a join without a limit of time, or of
+    /// a ranking, come whenever another row causes them: no operator may drop them as late.
+    pub(crate) timely: bool,
     /// Columns of which each row has other values, by which it can be updated.
     pub(crate) key: Option<Vec<usize>>,
     pub(crate) trends: Vec<Trend>,
+}
+
+impl Changes {
+    /// Changes of which nothing is known but whether rows are updated.
+    pub(crate) fn unknown(width: usize, updates: bool, timely: bool) -> Changes {
+        let trends = vec![Trend::Unknown; width];
+        Changes { updates, deletes: updates, timely, key: None, trends }
+    }
+
+    /// Notes a condition that rows have to meet: an update can make a row fail it.
+    fn filter(&mut self, condition: &Expression) {
+        let changes = |at: &usize| self.trends.get(*at).is_some_and(|of| *of != Trend::Constant);
+        let can_change = condition.any(&|node| matches!(node, Node::Column(at) if changes(at)));
+        self.deletes |= self.updates && can_change;
+    }
 }
 
 /// How the changes of steps follow from those below.
 pub(crate) fn after_steps(mut changes: Changes, steps: &[Step]) -> Changes {
     for step in steps {
         match step {
-            Step::Filter(_) | Step::Present(_) => {}
+            Step::Present(_) => {}
+            Step::Filter(condition) => changes.filter(condition),
             Step::Extend(more) => changes.trends.extend(more.iter().map(|_| Trend::Unknown)),
             Step::Windows(..) => changes.trends.extend([Trend::Unknown; 3]),
             Step::Repeat(_) => changes.key = None,
@@ -498,7 +538,7 @@ pub(crate) fn after_steps(mut changes: Changes, steps: &[Step]) -> Changes {
                 changes.key = None;
                 changes.trends.resize(changes.trends.len() + width, Trend::Unknown);
             }
-            Step::LookUp { .. } => {}
+            Step::LookUp { on, .. } => on.iter().for_each(|on| changes.filter(on)),
             Step::Project(row) => {
                 let trend = |one: &Expression| {
                     let at = one.as_column().and_then(|at| changes.trends.get(at).copied());

@@ -73,7 +73,7 @@ pub fn select(tables: &[GivenTable], query: &str) -> Result<GivenTable, Mistake>
             values.map(|(value, column)| typed(value, column.ty)).collect()
         };
         let rows = table.rows.iter().map(row).collect();
-        contents.push(Contents { rows, versions: None });
+        contents.push(Contents { rows, ..Contents::default() });
         declared.push(Table {
             name: table.name.clone(),
             needed: vec![true; columns.len()],
@@ -81,11 +81,11 @@ pub fn select(tables: &[GivenTable], query: &str) -> Result<GivenTable, Mistake>
             columns,
             watermark: None,
             key: Vec::new(),
+            not_null: Vec::new(),
             mode: Mode::Insert,
             topic: None,
             idle: None,
             shared: false,
-            place: 0..0,
         });
     }
     let all = 0..query.len();

@@ -226,6 +226,8 @@ pub(crate) struct Definition {
     /// The column with the event time, and the watermark that follows from a row.
     pub(crate) watermark: Option<(Ident, Expr)>,
     pub(crate) key: Vec<Ident>,
+    /// Positions of the columns that are declared `NOT NULL`.
+    pub(crate) not_null: Vec<usize>,
     /// Name and value of each option, and where it stands.
     pub(crate) options: Vec<(String, String, Place)>,
 }

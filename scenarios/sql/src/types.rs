@@ -4,8 +4,10 @@ use std::fmt;
 
 /// Length of a `STRING`: it is the longest `VARCHAR`.
 pub(crate) const LONGEST: u32 = i32::MAX as u32;
+/// Maximum length of a text that a function makes or a `CHAR` is padded to.
+pub(crate) const LONGEST_RESULT: usize = 1 << 24;
 /// Most digits of a `DECIMAL`.
-const DIGITS: u8 = 38;
+pub(crate) const DIGITS: u8 = 38;
 
 /// The type of a column or an expression.
 ///
@@ -61,8 +63,17 @@ impl SqlType {
             .filter(|number| !number.is_empty())
             .map(|number| number.parse().ok())
             .collect::<Option<_>>()?;
+        let most = match name.trim() {
+            "DECIMAL" | "DEC" | "NUMERIC" => 2,
+            "CHAR" | "VARCHAR" | "TIME" | "TIMESTAMP" | "TIMESTAMP_LTZ" => 1,
+            _ => 0,
+        };
+        if numbers.len() > most {
+            return None;
+        }
         let number = |default: u32| numbers.first().copied().unwrap_or(default);
-        let fraction = u8::try_from(number(6)).ok().filter(|digits| *digits <= 9);
+        let fraction = |default| u8::try_from(number(default)).ok().filter(|digits| *digits <= 9);
+        let length = |default, most| Some(number(default)).filter(|of| (1..=most).contains(of));
         Some(match name.trim() {
             "BOOLEAN" => Boolean,
             "TINYINT" => TinyInt,
@@ -76,13 +87,13 @@ impl SqlType {
                 let fits = (1..=u32::from(DIGITS)).contains(&digits) && scale <= digits;
                 return fits.then_some(Decimal(digits as u8, scale as u8));
             }
-            "CHAR" => Char(number(1)),
-            "VARCHAR" => Varchar(number(1)),
+            "CHAR" => Char(length(1, LONGEST_RESULT as u32)?),
+            "VARCHAR" => Varchar(length(LONGEST, LONGEST)?),
             "STRING" => STRING,
             "DATE" => Date,
-            "TIME" => Time(u8::try_from(number(0)).ok()?),
-            "TIMESTAMP" => Timestamp(fraction?),
-            "TIMESTAMP_LTZ" => TimestampLtz(fraction?),
+            "TIME" => Time(fraction(0)?),
+            "TIMESTAMP" => Timestamp(fraction(6)?),
+            "TIMESTAMP_LTZ" => TimestampLtz(fraction(6)?),
             _ => return None,
         })
     }
@@ -147,6 +158,7 @@ impl SqlType {
                 _ => Double,
             },
             (Char(a) | Varchar(a), Char(b) | Varchar(b)) => Varchar(a.max(b)),
+            (Time(a), Time(b)) => Time(a.max(b)),
             (Timestamp(a), Timestamp(b)) => Timestamp(a.max(b)),
             (TimestampLtz(a), TimestampLtz(b)) => TimestampLtz(a.max(b)),
             (Timestamp(a), TimestampLtz(b)) | (TimestampLtz(b), Timestamp(a)) => {

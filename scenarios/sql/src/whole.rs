@@ -12,7 +12,7 @@ use stormglass_engine::api::value::Value;
 use crate::aggregate::{Accumulators, Aggregate, Call};
 use crate::catalog::{Mode, Table};
 use crate::expression::Expression;
-use crate::relation::{Frame, JoinType, Operator, Order, Relation, Role, compare, equality};
+use crate::relation::{AsOf, Frame, JoinType, Operator, Order, Relation, Role, compare, equality};
 use crate::work::{kind_of, run};
 
 pub(crate) type Row = Vec<Value>;
@@ -39,8 +39,10 @@ type Found<T> = Result<T, NoResult>;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Contents {
     pub(crate) rows: Vec<Row>,
-    /// All versions that rows ever had; none if one was deleted.
-    pub(crate) versions: Option<Vec<Row>>,
+    /// All changes but the old rows of updates, in the order of each partition.
+    pub(crate) changes: Vec<(RowKind, Row)>,
+    /// Whether they are all from one partition.
+    pub(crate) is_serial: bool,
 }
 
 /// Evaluates relations over tables.
@@ -94,8 +96,8 @@ impl Evaluation<'_> {
             Operator::Join { how, on, as_of: None, .. } => {
                 joined(&input(0)?, &input(1)?, *how, on, relation)
             }
-            Operator::Join { how, on, as_of: Some(time), .. } => {
-                self.versions(relation, matches!(how, JoinType::Both([true, _])), on, *time)
+            Operator::Join { how, on, as_of: Some(as_of), .. } => {
+                self.versions(relation, matches!(how, JoinType::Both([true, _])), on, as_of)
             }
             Operator::Group { keys, calls } => self.groups(input(0)?, keys, calls),
             Operator::Over { partition, order, calls, frame, .. } => {
@@ -218,16 +220,14 @@ impl Evaluation<'_> {
         rows.sort_by(|a, b| compare(order, a, b));
         let within = |at: usize| (from..=to).contains(&(at as i64 + 1));
         // Rows of equal order can change places.
-        let swaps = |at: usize| {
-            let (a, b) = (&rows[at], &rows[at + 1]);
-            a != b && compare(order, a, b).is_eq()
-        };
-        let matters = |at: usize| match numbered {
-            true => within(at) || within(at + 1),
-            false => within(at) != within(at + 1),
-        };
-        if self.unordered && (1..rows.len()).any(|at| matters(at - 1) && swaps(at - 1)) {
-            return Err(NoResult::Order);
+        let mut first = 0;
+        for peers in rows.chunk_by(|a, b| compare(order, a, b).is_eq()) {
+            let inside = (first..first + peers.len()).filter(|at| within(*at)).count();
+            let matters = inside > 0 && (numbered || inside < peers.len());
+            if self.unordered && matters && peers.iter().any(|row| *row != peers[0]) {
+                return Err(NoResult::Order);
+            }
+            first += peers.len();
         }
         let rows = rows.into_iter().enumerate().filter(|(at, _)| within(*at));
         let with_place = |(at, mut row): (usize, Row)| {
@@ -257,39 +257,75 @@ impl Evaluation<'_> {
         Ok(())
     }
 
+    /// The changes that begin and end the versions of a relation, in the order of each key.
+    fn history(&self, relation: &Relation) -> Found<Vec<(RowKind, Row)>> {
+        match &relation.operator {
+            Operator::Table(at) => Ok(self.tables[*at].changes.clone()),
+            Operator::Step(step) => {
+                let mut all = Vec::new();
+                for (kind, row) in self.history(&relation.inputs[0])? {
+                    run(std::slice::from_ref(step), kind, row, &mut |row| {
+                        all.push((kind, row[1..].to_vec()));
+                        Ok(())
+                    })?;
+                }
+                Ok(all)
+            }
+            // The latest row of each key passes over one that comes after a later one.
+            Operator::Rank { partition, order, .. } => {
+                let mut all = self.history(&relation.inputs[0])?;
+                let rows = all.iter().map(|(_, row)| row.clone()).collect();
+                let by_key = grouped(rows, partition);
+                let is_in_order =
+                    |rows: &Vec<Row>| rows.is_sorted_by(|a, b| compare(order, a, b).is_gt());
+                if !self.is_serial(&relation.inputs[0]) || !by_key.values().all(is_in_order) {
+                    return Err(NoResult::Order);
+                }
+                all.iter_mut().for_each(|(_, row)| row.push(1.into()));
+                Ok(all)
+            }
+            _ => Err(NoResult::Order),
+        }
+    }
+
+    /// Whether the rows of a relation pass through one task after the other, in one order.
+    fn is_serial(&self, relation: &Relation) -> bool {
+        matches!(relation.operator, Operator::Table(at) if self.tables[at].is_serial)
+    }
+
     /// Rows with the versions that others had at their time.
     fn versions(
         &self,
         relation: &Relation,
         outer: bool,
         on: &[Expression],
-        time: usize,
+        AsOf { times: [time, since], keys }: &AsOf,
     ) -> Found<Vec<Row>> {
-        let contents = self.tables.iter().map(|table| {
-            let rows = table.versions.clone().ok_or(NoResult::Order)?;
-            Ok(Contents { rows, versions: None })
-        });
-        let tables = contents.collect::<Found<Vec<_>>>()?;
-        let below = &relation.inputs[1];
-        let all = Evaluation { tables: &tables, ..*self }.rows(below)?;
-        let valid = below.columns.iter().position(|column| column.role == Role::Rowtime);
-        let valid = valid.ok_or(NoResult::Stream)?;
+        let all = self.history(&relation.inputs[1])?;
+        let same_key = Expression::all(keys.iter().map(|at| on[*at].clone()).collect());
         let on = Expression::all(on.to_vec());
+        let holds =
+            |on: &Option<Expression>, row: &Row| on.as_ref().map_or(Ok(true), |on| on.holds(row));
         let mut result = Vec::new();
         for row in self.rows(&relation.inputs[0])? {
-            let mut found: Option<Row> = None;
+            let mut valid: Option<&(RowKind, Row)> = None;
             for version in &all {
-                let both = [&row[..], version].concat();
-                let since = |of: &Row| of[row.len() + valid].clone();
-                let fits = since(&both) <= row[time] && since(&both) != Value::Null;
-                if !fits || !on.as_ref().map_or(Ok(true), |on| on.holds(&both))? {
-                    continue;
+                let at = &version.1[*since];
+                let has_begun = *at != Value::Null && *at <= row[*time];
+                // Of two changes of a key at one time, the later one counts.
+                if has_begun
+                    && valid.is_none_or(|(_, valid)| valid[*since] <= *at)
+                    && holds(&same_key, &[&row[..], &version.1].concat())?
+                {
+                    valid = Some(version);
                 }
-                match found.as_ref().map(|found| since(found).cmp(&since(&both))) {
-                    Some(order) if order.is_gt() => {}
-                    Some(order) if order.is_eq() && self.unordered => return Err(NoResult::Order),
-                    _ => found = Some(both),
-                }
+            }
+            let valid = valid.filter(|(kind, _)| kind.adds());
+            let mut found = valid.map(|(_, version)| [&row[..], version].concat());
+            if let Some(both) = &found
+                && !holds(&on, both)?
+            {
+                found = None;
             }
             match found {
                 Some(both) => result.push(both),
@@ -374,7 +410,8 @@ impl WholeInput for WholeQuery {
 
 /// What records make of a table; none if that depends on their order.
 fn contents(table: &Table, input: &[ReadRecord<'_>]) -> Option<Contents> {
-    let (mut rows, mut versions) = (BTreeMap::<Row, i64>::new(), Some(Vec::new()));
+    let (mut rows, mut changes) = (BTreeMap::<Row, i64>::new(), Vec::new());
+    let mut partitions = BTreeSet::new();
     // The newest row of each key, with its partition.
     let mut newest: BTreeMap<Row, (u16, Option<Row>)> = BTreeMap::new();
     for read in input.iter().filter(|read| read.spout == table.name) {
@@ -385,10 +422,9 @@ fn contents(table: &Table, input: &[ReadRecord<'_>]) -> Option<Contents> {
         if table.watermark.is_some_and(late) {
             return None;
         }
-        match &mut versions {
-            Some(all) if change.adds() => all.push(row.clone()),
-            Some(_) if change == RowKind::UpdateBefore => {}
-            _ => versions = None,
+        partitions.insert(read.partition);
+        if table.watermark.is_some() && change != RowKind::UpdateBefore {
+            changes.push((change, row.clone()));
         }
         if table.mode == Mode::Upsert {
             let key = table.key.iter().map(|at| row[*at].clone()).collect();
@@ -411,5 +447,5 @@ fn contents(table: &Table, input: &[ReadRecord<'_>]) -> Option<Contents> {
     for (row, times) in rows {
         all.extend((0..times).map(|_| row.clone()));
     }
-    Some(Contents { rows: all, versions })
+    Some(Contents { rows: all, changes, is_serial: partitions.len() <= 1 })
 }

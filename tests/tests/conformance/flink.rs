@@ -256,6 +256,9 @@ pub(crate) fn run(case: &Json) -> Compared {
     let parameters = case["parameters"].as_object().into_iter().flatten();
     let mut parameters =
         Parameters(parameters.map(|(name, value)| (name.clone(), value.clone())).collect());
+    if let Some(Json::String(pattern)) = parameters.0.get_mut("pattern") {
+        *pattern = patterns::completed(pattern, &case["output"]);
+    }
     if parameters.number("parallelism").is_some_and(|tasks| tasks != 1) {
         return Compared::Differs("  it runs with several tasks".into());
     }

@@ -34,7 +34,7 @@ pub(super) fn predecessor(
     calm.rare_events = Share(0);
     // What the savepoint takes is none of the scenario's business.
     calm.checkpoint.timeout = calm.checkpoint.timeout.max(Span::secs(10));
-    let setup = Setup::make(&calm, registry, seed, |calm| {
+    let setup = Setup::make(&calm, registry, seed, |calm, _| {
         let plan = generate::plan(calm, seed, input::duration(log))?;
         Ok(((log.clone(), None), plan))
     })?;

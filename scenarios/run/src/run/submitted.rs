@@ -76,8 +76,9 @@ impl Setup {
             }
             let (beside, after) =
                 (upstream::beside(&spec.scenario, loader), at.since(Instant::ZERO));
-            let setup = Setup::make(&other, registry, seed, |other| {
-                let (log, topic) = upstream::input(other, registry, seed, &beside, &[&host])?;
+            let setup = Setup::make(&other, registry, seed, |other, topology| {
+                let (log, topic) =
+                    upstream::input(other, topology, registry, seed, &beside, &[&host])?;
                 let mut plan = generate::plan(other, seed, input::duration(&log))?;
                 for operation in &mut plan.operations {
                     operation.at += after;

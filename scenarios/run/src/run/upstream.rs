@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use stormglass_engine::api::component::Spout;
 use stormglass_engine::api::topology::{Component, ComponentKind, Topology};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::planted::Switches;
@@ -35,23 +36,38 @@ pub(super) type Input = (InputLog, Option<TopicFacts>);
 /// If a file or a scenario is wrong, or the scenarios read each other in a cycle.
 pub(super) fn input(
     scenario: &Scenario,
+    topology: &Topology,
     registry: &Registry,
     seed: u64,
     loader: &Loader<'_>,
     readers: &[&Scenario],
 ) -> Result<Input, Problem> {
-    let (mut log, facts) = first(scenario, registry, seed, loader, readers)?;
+    let (mut log, facts) = first(scenario, topology, registry, seed, loader, readers)?;
     for (name, topic) in &scenario.topics {
         let seed = RandomStream::new(seed, &[fingerprint(name.as_bytes())]).next_u64();
         let path = format!("topics.{name}");
-        log = log.beside(scenario.records(&path, topic, registry, seed, loader)?);
+        let spouts = spouts_of(topology, log.partitions.len());
+        log = log.beside(scenario.records(&path, topic, &spouts, registry, seed, loader)?);
     }
     Ok((InputLog { endless: scenario.input.endless, ..log }, facts))
+}
+
+/// The spouts that read the topic whose partitions begin with this one.
+fn spouts_of(topology: &Topology, first: usize) -> Vec<&dyn Spout> {
+    let all = topology.components().iter();
+    all.filter_map(|component| match &component.kind {
+        ComponentKind::Spout(spout) if usize::from(component.partitions.start) == first => {
+            Some(&**spout)
+        }
+        _ => None,
+    })
+    .collect()
 }
 
 /// The topic that is called `input`.
 fn first(
     scenario: &Scenario,
+    topology: &Topology,
     registry: &Registry,
     seed: u64,
     loader: &Loader<'_>,
@@ -59,7 +75,8 @@ fn first(
 ) -> Result<Input, Problem> {
     let InputSource::Topic { from, sink, isolation, settings, limit, .. } = &scenario.input.source
     else {
-        let log = scenario.records("input", &scenario.input, registry, seed, loader)?;
+        let spouts = spouts_of(topology, 0);
+        let log = scenario.records("input", &scenario.input, &spouts, registry, seed, loader)?;
         return Ok((log, None));
     };
     let wrong = |path: &str, message: String, help: String| {
@@ -75,8 +92,8 @@ fn first(
         return Err(wrong("from", format!("topics cannot form a cycle: {names}"), help));
     }
     let beside = beside(from, loader);
-    let setup = Setup::make(&other, registry, seed, |other| {
-        let input = input(other, registry, seed, &beside, &readers)?;
+    let setup = Setup::make(&other, registry, seed, |other, topology| {
+        let input = input(other, topology, registry, seed, &beside, &readers)?;
         let plan = generate::plan(other, seed, input::duration(&input.0))?;
         Ok((input, plan))
     })?;

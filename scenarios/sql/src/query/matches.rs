@@ -7,7 +7,7 @@ use stormglass_sim::settings::{Mistake, suggest};
 
 use super::{Planner, aggregate};
 use crate::aggregate::Aggregate;
-use crate::binder::{Binder, Scope};
+use crate::binder::{Binder, LONGEST_WAIT, Scope};
 use crate::expression::Expression;
 use crate::recognition::{Pick, Reading, Recognition, Stage, Taken};
 use crate::relation::{Column, Operator, Relation, Role};
@@ -64,9 +64,10 @@ impl Planner<'_> {
         let within = of.within.as_ref().map(|of| {
             let read = binder.read(of)?;
             let length = read.as_literal().and_then(Value::as_int);
-            length.filter(|_| read.ty == SqlType::Interval).ok_or_else(|| {
-                let help = "write WITHIN INTERVAL '10' SECOND";
-                mistake(&of.place, "this is no interval", help)
+            let fits = |ms: &i64| read.ty == SqlType::Interval && (1..=LONGEST_WAIT).contains(ms);
+            length.filter(fits).ok_or_else(|| {
+                let message = "WITHIN takes an interval from 1 ms to 36,525 days";
+                mistake(&of.place, message, "write WITHIN INTERVAL '10' SECOND")
             })
         });
         let mut columns: Vec<Column> =
@@ -129,7 +130,10 @@ fn reading(
             let Syntax::Name(parts) = &expr.what else { return None };
             let [variable, column] = &parts[..] else { return None };
             let at = names.iter().position(|name| *name == variable.name)?;
-            found.set(Some(at));
+            if found.replace(Some(at)).is_some_and(|other| other != at) {
+                let message = "this value has columns of two variables";
+                return Some(Err(mistake(&expr.place, message, "use one function for each")));
+            }
             let (what, place) = (Syntax::Name(vec![column.clone()]), expr.place.clone());
             Some(plain.read(&Expr { what, place }))
         };
@@ -144,6 +148,9 @@ fn reading(
     };
     let called = |call: &Function| -> Result<Option<Expression>, Mistake> {
         let name = call.name.name.to_ascii_uppercase();
+        if call.over.is_some() {
+            return Err(mistake(&call.name.place, "OVER cannot stand in a pattern", "remove it"));
+        }
         match (name.as_str(), &call.args[..]) {
             ("MATCH_ROWTIME", []) => Ok(Some(take(None, Pick::Time, SqlType::Timestamp(3)))),
             ("PREV" | "NEXT", _) => {
@@ -152,9 +159,16 @@ fn reading(
             }
             ("FIRST" | "LAST", [of, back @ ..]) => {
                 let (variable, of) = of_rows(of)?;
-                let back = back.first().map(|back| plain.read(back)).transpose()?;
-                let back = back.as_ref().and_then(Expression::as_literal).and_then(Value::as_int);
-                let (back, ty) = (back.and_then(|of| usize::try_from(of).ok()).unwrap_or(0), of.ty);
+                let offset = |of: &Expr| {
+                    let read = plain.read(of)?;
+                    let rows = read.as_literal().and_then(Value::as_int);
+                    let rows = rows.filter(|_| read.ty == SqlType::Int && back.len() == 1);
+                    rows.and_then(|rows| usize::try_from(rows).ok()).ok_or_else(|| {
+                        let message = format!("{name} takes a value and a fixed number of rows");
+                        mistake(&of.place, message, format!("write {name}(A.column, 1)"))
+                    })
+                };
+                let (back, ty) = (back.first().map_or(Ok(0), offset)?, of.ty);
                 let pick =
                     if name == "FIRST" { Pick::First(back, of) } else { Pick::Last(back, of) };
                 Ok(Some(take(variable, pick, ty)))

@@ -1,5 +1,6 @@
 //! `UNION`, `INTERSECT` and `EXCEPT`.
 
+use stormglass_engine::api::value::Value;
 use stormglass_sim::settings::Mistake;
 
 use super::{Nested, Planner, join};
@@ -15,7 +16,7 @@ impl Planner<'_> {
     pub(super) fn set(&self, body: &Body) -> Result<Relation, Mistake> {
         match body {
             Body::Select(select) => {
-                let nested = self.select(select, None)?;
+                let nested = self.select(select, &[], None)?;
                 Ok(nested.relation.first(nested.width))
             }
             Body::Query(query) => self.query(query),
@@ -86,8 +87,15 @@ fn matched(left: Relation, right: Relation, how: JoinType) -> Relation {
         Expression::test(Operation::Not, vec![Expression::test(Operation::IsDistinct, both)])
     };
     let on = right.columns.iter().enumerate().map(is_same).collect();
-    let width = right.width();
-    join(left, Nested { relation: right, width, on, counts: None }, how)
+    join(left, Nested { on, ..Nested::alone(right) }, how)
+}
+
+/// The rows of a relation, or this row if it has none.
+pub(super) fn or_else(relation: Relation, row: Vec<Value>) -> Relation {
+    let (operator, columns) = (Operator::Values([row].into()), relation.columns.clone());
+    let other = Relation { operator, inputs: Vec::new(), columns };
+    let other = join(other, Nested::alone(relation.clone()), JoinType::Anti);
+    union(relation, other)
 }
 
 /// `INTERSECT ALL` and `EXCEPT ALL`: each row as often as both sides have it, or as the left side

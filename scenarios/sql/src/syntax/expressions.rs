@@ -230,10 +230,11 @@ impl Parser<'_> {
             return Ok(Syntax::Exists(Box::new(query)));
         }
         if let Token::Text(text) = self.second().clone() {
+            let digits = text.trim().split_once('.').map_or(0, |(_, rest)| rest.len().min(9) as u8);
             for (word, ty) in [
                 ("DATE", SqlType::Date),
-                ("TIME", SqlType::Time(0)),
-                ("TIMESTAMP", SqlType::Timestamp(3)),
+                ("TIME", SqlType::Time(digits)),
+                ("TIMESTAMP", SqlType::Timestamp(digits)),
             ] {
                 if self.word(word) {
                     self.next();
@@ -275,6 +276,9 @@ impl Parser<'_> {
         }
         // The number of digits makes no difference.
         if self.sign("(") {
+            if !matches!(self.peek(), Token::Number(_)) {
+                return self.expected("a number of digits");
+            }
             self.next();
             self.expect_sign(")")?;
         }
@@ -300,7 +304,8 @@ impl Parser<'_> {
     /// A type, such as `DECIMAL(10, 2)`.
     pub(super) fn ty(&mut self) -> Read<SqlType> {
         let start = self.place().start;
-        let Token::Word(mut written) = self.peek().clone() else { return self.expected("a type") };
+        let Token::Word(word) = self.peek() else { return self.expected("a type") };
+        let mut written = word.to_ascii_uppercase();
         self.next();
         if self.word("PRECISION") {
             written += " PRECISION";
@@ -313,10 +318,12 @@ impl Parser<'_> {
             self.expect_sign(")")?;
             written += &format!("({})", numbers.join(","));
         }
-        if self.word("WITH LOCAL TIME ZONE") {
+        let name = written.split('(').next().unwrap_or_default();
+        if name == "TIMESTAMP" && self.word("WITH LOCAL TIME ZONE") {
             written = written.replacen("TIMESTAMP", "TIMESTAMP_LTZ", 1);
+        } else if matches!(name, "TIMESTAMP" | "TIME") {
+            self.word("WITHOUT TIME ZONE");
         }
-        let _ = self.word("WITHOUT TIME ZONE");
         let found = SqlType::parse(&written).filter(|_| !self.is_sign("<"));
         found.ok_or_else(|| {
             mistake(&self.since(start), format!("the type {written} is not supported"), TYPES)
@@ -355,13 +362,9 @@ impl Parser<'_> {
                 return Ok(call(&upper, &place, vec![what, of]));
             }
             "TRIM" => {
-                let _ = self.word("BOTH");
-                let (left, right) = (self.word("LEADING"), self.word("TRAILING"));
-                let name = match (left, right) {
-                    (true, _) => "LTRIM",
-                    (_, true) => "RTRIM",
-                    _ => "BTRIM",
-                };
+                let sides = [("LEADING", "LTRIM"), ("TRAILING", "RTRIM"), ("BOTH", "BTRIM")];
+                let side = sides.iter().find(|(side, _)| self.word(side));
+                let name = side.map_or("BTRIM", |(_, name)| name);
                 let mut args = Vec::new();
                 if !self.word("FROM") {
                     args.push(self.expr()?);
@@ -378,14 +381,19 @@ impl Parser<'_> {
         }
         let mut function =
             Function { name, args: Vec::new(), distinct: false, filter: None, over: None };
-        if self.sign("*") {
+        if upper == "COUNT" && self.sign("*") {
             self.expect_sign(")")?;
         } else if !self.sign(")") {
-            let _ = self.word("ALL");
-            function.distinct = self.word("DISTINCT");
+            function.distinct = !self.word("ALL") && self.word("DISTINCT");
             function.args.push(self.expr()?);
-            // SUBSTRING(a FROM 2 FOR 3), FLOOR(a TO DAY)
-            while self.sign(",") || self.word("FROM") || self.word("FOR") || self.word("TO") {
+            let words: &[&str] = match upper.as_str() {
+                "SUBSTRING" | "SUBSTR" => &["FROM", "FOR"],
+                "FLOOR" | "CEIL" | "CEILING" => &["TO"],
+                _ => &[],
+            };
+            while self.sign(",")
+                || words.get(function.args.len() - 1).is_some_and(|word| self.word(word))
+            {
                 function.args.push(self.expr()?);
             }
             if self.is("ORDER") || self.is("ON") {

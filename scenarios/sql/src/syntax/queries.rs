@@ -36,14 +36,18 @@ impl Parser<'_> {
                 true => parser.list(Self::sort_key)?,
                 false => Vec::new(),
             };
-            let (mut limit, mut offset) = (None, 0);
+            let (mut limit, mut offset) = (None, None);
             loop {
+                let place = parser.place();
                 if parser.word("LIMIT") {
+                    Self::once(limit.is_some(), &place, "the limit")?;
                     limit = Some(parser.count()?);
                 } else if parser.word("OFFSET") {
-                    offset = parser.count()?;
+                    Self::once(offset.is_some(), &place, "OFFSET")?;
+                    offset = Some(parser.count()?);
                     let _ = parser.word("ROWS") || parser.word("ROW");
                 } else if parser.word("FETCH") {
+                    Self::once(limit.is_some(), &place, "the limit")?;
                     let _ = parser.word("FIRST") || parser.word("NEXT");
                     limit = Some(parser.count()?);
                     let _ = parser.word("ROWS") || parser.word("ROW");
@@ -52,6 +56,7 @@ impl Parser<'_> {
                     break;
                 }
             }
+            let offset = offset.unwrap_or(0);
             Ok(Query { with, body, order, limit, offset, place: parser.since(start) })
         })
     }
@@ -124,7 +129,7 @@ impl Parser<'_> {
         let start = self.place().start;
         self.next();
         let distinct = self.word("DISTINCT");
-        let _ = self.word("ALL");
+        let _ = !distinct && self.word("ALL");
         let items = self.list(Self::item)?;
         let from = if self.word("FROM") { self.from()? } else { Vec::new() };
         let filter = if self.word("WHERE") { Some(self.expr()?) } else { None };
@@ -190,17 +195,19 @@ impl Parser<'_> {
                 return Err(mistake(&start, "NATURAL JOIN is not supported", help));
             }
             let cross = self.word("CROSS");
-            let outer = if self.word("LEFT") {
+            let outer = if cross {
+                [false, false]
+            } else if self.word("LEFT") {
                 [true, false]
             } else if self.word("RIGHT") {
                 [false, true]
             } else if self.word("FULL") {
                 [true, true]
             } else {
-                let _ = !cross && self.word("INNER");
+                self.word("INNER");
                 [false, false]
             };
-            let _ = self.word("OUTER");
+            let _ = outer != [false, false] && self.word("OUTER");
             if !self.word("JOIN") {
                 return match self.place() == start {
                     true => Ok(all),
@@ -264,11 +271,7 @@ impl Parser<'_> {
             let help = "there are no arrays: use one record for each element";
             return Err(mistake(&self.place(), "UNNEST is not supported", help));
         } else {
-            let mut name = self.name()?;
-            // A catalog and a database before the name make no difference.
-            while self.sign(".") {
-                name = self.name()?;
-            }
+            let name = self.table_name()?;
             let as_of = match self.word("FOR SYSTEM_TIME AS OF") {
                 true => Some(self.expr()?),
                 false => None,
@@ -290,12 +293,22 @@ impl Parser<'_> {
                 label = Some(Ident { name: word, place: self.next().1 });
                 self.next();
             }
+            let expect = |wanted: &str| match &label {
+                Some(label) if !label.name.eq_ignore_ascii_case(wanted) => {
+                    let message = format!("this argument is called {wanted}, not {}", label.name);
+                    Err(mistake(&label.place, message, format!("write {wanted} =>")))
+                }
+                _ => Ok(()),
+            };
             if self.is("DESCRIPTOR") {
+                expect("TIMECOL")?;
+                Self::once(time.is_some(), &self.place(), "DESCRIPTOR")?;
                 self.next();
                 self.expect_sign("(")?;
                 time = Some(self.expr()?);
                 self.expect_sign(")")?;
             } else if table.is_none() {
+                expect("DATA")?;
                 let _ = self.word("TABLE");
                 table = Some(self.unnamed()?);
                 if self.word("PARTITION BY") {
@@ -353,16 +366,20 @@ impl Parser<'_> {
         self.expect_word("PATTERN")?;
         self.expect_sign("(")?;
         let mut pattern = Vec::new();
-        while !self.sign(")") {
+        while pattern.is_empty() || !self.sign(")") {
             pattern.push(self.variable()?);
         }
         let within = if self.word("WITHIN") { Some(self.expr()?) } else { None };
         self.expect_word("DEFINE")?;
-        let define = self.list(|parser| {
+        let define: Vec<(Ident, Expr)> = self.list(|parser| {
             let name = parser.name()?;
             parser.expect_word("AS")?;
             Ok((name, parser.expr()?))
         })?;
+        for (at, (name, _)) in define.iter().enumerate() {
+            let is_given = define[..at].iter().any(|(other, _)| other.name == name.name);
+            Self::once(is_given, &name.place, &format!("the condition of `{}`", name.name))?;
+        }
         self.expect_sign(")")?;
         Ok(Matches { partition, order, measures, skip, pattern, within, define })
     }

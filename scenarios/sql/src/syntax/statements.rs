@@ -62,30 +62,34 @@ impl Parser<'_> {
         if !self.word("VIEW") {
             return self.expected("TABLE or VIEW");
         }
-        let name = self.name()?;
+        let name = self.table_name()?;
         self.expect_word("AS")?;
         Ok(Statement::View(name, self.query()?))
     }
 
     fn definition(&mut self) -> Result<Definition, Mistake> {
         let _ = self.word("IF NOT EXISTS");
-        let name = self.name()?;
+        let name = self.table_name()?;
         let mut of = Definition {
             name,
             columns: Vec::new(),
             watermark: None,
             key: Vec::new(),
+            not_null: Vec::new(),
             options: Vec::new(),
         };
         self.expect_sign("(")?;
         loop {
+            let place = self.place();
             if self.word("WATERMARK FOR") {
+                Self::once(of.watermark.is_some(), &place, "WATERMARK")?;
                 let column = self.name()?;
                 self.expect_word("AS")?;
                 of.watermark = Some((column, self.expr()?));
             } else if self.word("PRIMARY KEY") {
+                Self::once(!of.key.is_empty(), &place, "PRIMARY KEY")?;
                 of.key = self.group(Self::name)?;
-                // Whether it is enforced makes no difference.
+                // Flink has no other kind of key.
                 let _ = self.word("NOT ENFORCED");
             } else {
                 let column = self.name()?;
@@ -97,8 +101,14 @@ impl Parser<'_> {
                     let help = "records have only the columns that are declared";
                     return Err(mistake(&self.place(), "METADATA is not supported", help));
                 }
-                let _ = self.word("NOT NULL") || self.word("NULL");
+                if self.word("NOT NULL") {
+                    of.not_null.push(of.columns.len());
+                } else {
+                    self.word("NULL");
+                }
+                let place = self.place();
                 if self.word("PRIMARY KEY") {
+                    Self::once(!of.key.is_empty(), &place, "PRIMARY KEY")?;
                     of.key = vec![column.clone()];
                     let _ = self.word("NOT ENFORCED");
                 }
@@ -121,6 +131,10 @@ impl Parser<'_> {
                     }
                 }
             })?;
+        }
+        for (at, (name, _, place)) in of.options.iter().enumerate() {
+            let is_given = of.options[..at].iter().any(|(other, ..)| other == name);
+            Self::once(is_given, place, &format!("the option `{name}`"))?;
         }
         Ok(of)
     }

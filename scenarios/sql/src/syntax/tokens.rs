@@ -149,6 +149,25 @@ fn token(text: &str, at: usize) -> Result<(Token, usize), Mistake> {
     }
 }
 
+/// Length of the comment at the beginning of a text. A hint looks like a comment and is refused.
+fn comment(text: &str, at: usize) -> Result<usize, Mistake> {
+    let Some(end) = text[2..].find("*/") else {
+        return Err(mistake(&(at..at + 2), "this comment has no end", "close it with */"));
+    };
+    let length = end + 4;
+    let Some(hint) = text[2..end + 2].strip_prefix('+') else { return Ok(length) };
+    let name = hint.split('(').next().unwrap_or_default().trim().to_ascii_uppercase();
+    let help = match name.as_str() {
+        "STATE_TTL" => {
+            "state of a query never expires here, so the result can have more rows than with the \
+             hint: remove it, or limit the join by event time"
+        }
+        "OPTIONS" => "write the options after WITH in CREATE TABLE",
+        _ => "remove it: the plan of a query cannot be changed by hints",
+    };
+    Err(mistake(&(at..at + length), format!("the hint `{name}` is not supported"), help))
+}
+
 impl<'a> Parser<'a> {
     pub(super) fn new(text: &'a str) -> Result<Parser<'a>, Mistake> {
         let (mut tokens, mut at) = (Vec::new(), 0);
@@ -165,7 +184,7 @@ impl<'a> Parser<'a> {
             } else if rest.starts_with("--") {
                 at += rest.find('\n').unwrap_or(rest.len());
             } else if rest.starts_with("/*") {
-                at += rest.find("*/").map_or(rest.len(), |end| end + 2);
+                at += comment(rest, at)?;
             } else {
                 let (token, length) = token(rest, at)?;
                 tokens.push((token, at..at + length));
@@ -269,6 +288,31 @@ impl<'a> Parser<'a> {
         match self.maybe_name() {
             Some(name) => Ok(name),
             None => self.expected("a name"),
+        }
+    }
+
+    /// Takes the name of a table or view, which the default catalog and database can precede.
+    pub(super) fn table_name(&mut self) -> Result<Ident, Mistake> {
+        let (mut before, mut name) = (Vec::new(), self.name()?);
+        while self.sign(".") {
+            before.push(std::mem::replace(&mut name, self.name()?));
+        }
+        let mut defaults = ["default_database", "default_catalog"].into_iter();
+        match before.iter().rev().find(|part| defaults.next() != Some(part.name.as_str())) {
+            None => Ok(name),
+            Some(part) => {
+                let message = format!("unknown catalog or database `{}`", part.name);
+                let help = format!("a script has one database: write `{}` alone", name.name);
+                Err(mistake(&part.place, message, help))
+            }
+        }
+    }
+
+    /// Refuses the clause at a place if it has been given before.
+    pub(super) fn once(is_given: bool, place: &Place, what: &str) -> Result<(), Mistake> {
+        match is_given {
+            true => Err(mistake(place, format!("{what} is given twice"), "remove one of them")),
+            false => Ok(()),
         }
     }
 

@@ -11,7 +11,7 @@ use stormglass_engine::planted::PlantedBug;
 use super::{Context, RowKind, Work, packed, row};
 use crate::relation::{Order, compare};
 
-/// Rows in their order; of equal ones the earlier first.
+/// Rows in their order.
 const ROWS: ListState = ListState::new(0, "rows");
 
 /// How rows change, and so which of them have to be kept.
@@ -21,14 +21,18 @@ pub(crate) enum Top {
     New,
     /// Any row can be taken back: all are kept.
     All,
-    /// Rows with these columns as a key are updated, and only rise.
+    /// Rows with these columns as a key are updated, and only rise. None is deleted.
     Rising(Vec<usize>),
+    /// The same, but a row can fall when it is no longer null: all are kept.
+    Updated(Vec<usize>),
 }
 
 /// Ranks the rows of each key, and gives out those between two places. Adds the place as a column.
 #[derive(Clone, Debug)]
 pub(crate) struct Ranking {
     pub(crate) order: Vec<Order>,
+    /// Whether a row goes before those of equal order that came earlier.
+    pub(crate) newest_first: bool,
     pub(crate) from: i64,
     pub(crate) to: i64,
     /// Whether the place is needed; otherwise it is null.
@@ -73,9 +77,12 @@ impl Ranking {
         Ok(())
     }
 
-    /// The place of a new row: behind its equals.
+    /// The place of a new row.
     fn place(&self, rows: &[Value], one: &[Value]) -> usize {
-        rows.partition_point(|other| compare(&self.order, row(other), one) != Ordering::Greater)
+        rows.partition_point(|other| match compare(&self.order, row(other), one) {
+            Ordering::Equal => !self.newest_first,
+            order => order.is_lt(),
+        })
     }
 }
 
@@ -100,24 +107,14 @@ impl Work for Ranking {
         }
         let before = cx.take(&ROWS);
         let (to, packed) = (usize::try_from(self.to).unwrap_or(usize::MAX), packed(one));
-        let is_only = self.to == 1 && self.top != Top::All && self.end.is_none();
-        if let Some(first) = before.first().filter(|_| is_only) {
-            if compare(&self.order, one, row(first)).is_ge() {
-                cx.put(&ROWS, before);
-                return Ok(());
-            }
-            let after = vec![packed];
-            self.shift(&before, &after, 0..1, cx)?;
-            cx.put(&ROWS, after);
-            return Ok(());
-        }
+        let keeps_all = matches!(self.top, Top::All | Top::Updated(_));
         let mut after = before.clone();
         // Where the row was, and where it is.
         let was = match &self.top {
             Top::New => None,
             Top::All if change.adds() => None,
             Top::All => before.iter().position(|other| row(other) == one),
-            Top::Rising(key) => {
+            Top::Rising(key) | Top::Updated(key) => {
                 before.iter().position(|other| key.iter().all(|at| row(other)[*at] == one[*at]))
             }
         };
@@ -132,7 +129,7 @@ impl Work for Ranking {
         if let Some(is) = is {
             after.insert(is, packed.clone());
         }
-        if self.top != Top::All || after.len() > to && cx.bolt.bug(PlantedBug::RankForgetsOthers) {
+        if !keeps_all || after.len() > to && cx.bolt.bug(PlantedBug::RankForgetsOthers) {
             after.truncate(to);
         }
         cx.put(&ROWS, after.clone());
@@ -148,19 +145,19 @@ impl Work for Ranking {
             return self.shift(&before, &after, places.start..places.end.min(to), cx);
         }
         match (was, is) {
-            (Some(was), Some(is)) => {
+            (Some(was), Some(is)) if was < to && is < to => {
                 self.emit(RowKind::UpdateBefore, &before[was], was, cx)?;
                 self.emit(RowKind::UpdateAfter, &packed, is, cx)
             }
-            (None, Some(is)) if is < to => {
+            (_, Some(is)) if is < to => {
                 if let Some(last) = before.get(to - 1) {
                     self.emit(RowKind::Delete, last, to - 1, cx)?;
                 }
                 self.emit(RowKind::Insert, &packed, is, cx)
             }
-            (Some(was), None) if was < to => {
+            (Some(was), _) if was < to => {
                 self.emit(RowKind::Delete, &before[was], was, cx)?;
-                match before.get(to) {
+                match after.get(to - 1) {
                     Some(next) => self.emit(RowKind::Insert, next, to - 1, cx),
                     None => Ok(()),
                 }

@@ -34,6 +34,10 @@ impl Work for VersionedJoin {
     }
 
     fn change(&self, side: usize, change: RowKind, one: &[Value], cx: &mut Context<'_>) -> Outcome {
+        // The old row of an update has the time of its version, which stays valid until the next.
+        if side == 1 && change == RowKind::UpdateBefore {
+            return Ok(());
+        }
         let Some(at) = one[self.times[side]].as_int() else { return Ok(()) };
         let entry = [at.into(), coded(change), packed(one)];
         let mut all = cx.take(&ROWS[side]);

@@ -9,6 +9,9 @@ use stormglass_sim::time::Span;
 
 use super::plain;
 
+/// The name that recordings give a stage which begins with the same letter as an earlier one.
+const SECOND: &str = "z";
+
 /// Events whose value begins with one of these.
 fn fits(names: &str) -> impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static {
     let names: Vec<String> = names.split(" or ").map(ToString::to_string).collect();
@@ -58,8 +61,23 @@ fn quantify(pattern: Pattern, word: &str) -> Option<Pattern> {
     })
 }
 
+/// The text of a pattern with all stages that its recorded matches have. A description can end
+/// before the last stages, which then follow with `followedBy`.
+pub(super) fn completed(text: &str, output: &Json) -> String {
+    let rows = output.as_array().into_iter().flatten();
+    let stages = rows.filter_map(|row| row["match"].as_object()).flat_map(Map::keys);
+    let mut text = text.to_string();
+    for stage in stages.filter(|stage| *stage != SECOND) {
+        if !text.split(|sign: char| !sign.is_alphanumeric()).any(|word| word == stage) {
+            text += &format!(" followedBy {stage}");
+        }
+    }
+    text
+}
+
 /// The bolt of a case.
 pub(super) fn bolt(text: &str, skip: Option<&str>) -> Option<PatternBolt> {
+    let mut taken = Vec::new();
     let words = words(text);
     let mut words = words.iter().map(String::as_str);
     let mut pattern: Option<Pattern> = None;
@@ -74,6 +92,8 @@ pub(super) fn bolt(text: &str, skip: Option<&str>) -> Option<PatternBolt> {
             let (names, signs) = stage.split_at(end);
             let names = names.trim_matches(['(', ')']);
             let name = names.split(' ').next()?;
+            let name = if taken.contains(&name) { SECOND } else { name };
+            taken.push(name);
             let test = fits(names);
             let stages = match (pattern, how) {
                 (Some(before), Some("next")) => before.next(name, test),

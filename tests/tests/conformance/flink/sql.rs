@@ -14,10 +14,20 @@ use stormglass_sql::SqlPlan;
 
 use crate::{Outcome, entries, ordered, root};
 
-/// What we do otherwise, and how to recognise it in a query.
+/// What we do otherwise, and how to recognise it in a query. A rule explains only a result that is
+/// that of the case's other system.
 const RULES: [(&str, &str); 2] = [
     ("RANK()", "rows of one time have the rank of the first of them, as the standard says"),
     ("LAG(", "the row before is another row, also among rows of one time, as the standard says"),
+];
+
+/// Syntax that Stormglass does not have, by the message with which it is refused.
+const MISSING: [(&str, &str); 5] = [
+    ("GROUPING SETS is not supported", "GROUPING SETS"),
+    ("ROLLUP is not supported", "ROLLUP"),
+    ("CUBE is not supported", "CUBE"),
+    ("the type ARRAY is not supported", "arrays"),
+    ("UNNEST is not supported", "arrays"),
 ];
 
 /// Tables of a case, by name, and the records of each.
@@ -89,6 +99,16 @@ fn plain(value: &Value) -> Json {
         Value::Str(text) => json!(text.as_str()),
         other => json!(other.to_string()),
     }
+}
+
+/// A value as recordings have it: timestamps of any type have three digits after the point.
+fn recorded_form(value: &Value, ty: &str) -> Json {
+    let Some(text) = value.as_str().filter(|_| ty.starts_with("TIMESTAMP")) else {
+        return plain(value);
+    };
+    let (time, zone) = text.split_at(text.trim_end_matches('Z').len());
+    let (seconds, rest) = time.split_once('.').unwrap_or((time, ""));
+    json!(format!("{seconds}.{:0<3}{zone}", rest.trim_end_matches('0')))
 }
 
 /// What a change log adds up to, in the order of its text.
@@ -165,6 +185,11 @@ fn changes(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
         let known = order.iter().filter(|other| **other == at).count();
         order.extend((known..table.records.len()).map(|_| at));
     }
+    let columns = plan.columns();
+    let change = |kind: &Value, row: &[Value]| -> Vec<Json> {
+        let values = row.iter().zip(&columns).map(|(value, (_, ty))| recorded_form(value, ty));
+        [plain(kind)].into_iter().chain(values).collect()
+    };
     let (mut all, mut read) = (Vec::new(), Vec::new());
     let steps = order.len();
     let ends = (0..tables.len()).map(|at| (steps + 1, at, true));
@@ -190,7 +215,7 @@ fn changes(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
         };
         result.map_err(|error| error.0)?;
         let published = harness.take_published();
-        all.extend(published.iter().map(|row| (after, row.iter().map(plain).collect())));
+        all.extend(published.iter().map(|row| (after, change(&row[0], &row[1..]))));
     }
     let input = read.iter().map(|(spout, record, watermark)| {
         let (spout, partition, watermark) = (spout.as_str(), Partition(0), *watermark);
@@ -198,14 +223,13 @@ fn changes(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
     });
     let whole = topology.whole_input().and_then(|whole| whole.rows(&input.collect::<Vec<_>>()));
     if let Some(rows) = whole {
-        let insert =
-            |row: Vec<Value>| (0, [json!("+I")].into_iter().chain(row.iter().map(plain)).collect());
+        let insert = |row: Vec<Value>| (0, change(&"+I".into(), &row));
         let (once, step) = (table(&rows.into_iter().map(insert).collect::<Vec<_>>()), table(&all));
         if once != step {
             return Err(format!("all at once\n    got      {}", json!(once)));
         }
     }
-    let columns = plan.columns().into_iter().map(|(name, ty)| format!("{name} {ty}"));
+    let columns = columns.iter().map(|(name, ty)| format!("{name} {ty}"));
     Ok((columns.collect(), all))
 }
 
@@ -219,20 +243,22 @@ fn sorted(mut changes: Vec<Change>) -> Vec<Change> {
 pub(super) fn run(case: &Json) -> Outcome {
     let query = case["query"].as_str().unwrap_or_default();
     let rule = RULES.iter().find(|(word, _)| query.contains(word)).map(|(_, rule)| *rule);
-    if !case["config"].is_null() {
-        return Outcome::OnPurpose("all times are UTC: there are no time zones");
+    for (name, value) in case["config"].as_object().into_iter().flatten() {
+        match (name.as_str(), value.as_str()) {
+            ("table.local-time-zone", Some("UTC")) => {}
+            ("table.local-time-zone", _) => return Outcome::NotRun("time zones other than UTC"),
+            _ => return Outcome::Differs(format!("  the setting `{name}` is unknown")),
+        }
     }
     let (columns, changes) = match changes(case) {
         Ok(found) => found,
-        Err(why) => return rule.map_or(Outcome::Differs(format!("  {why}")), Outcome::OnPurpose),
+        Err(why) => {
+            let missing = MISSING.iter().find(|(refusal, _)| why.starts_with(refusal));
+            return missing
+                .map_or(Outcome::Differs(format!("  {why}")), |of| Outcome::NotRun(of.1));
+        }
     };
     let result = json!(table(&changes));
-    // Where Flink gives up the standard, another system says what would be right.
-    if let Some(rule) = rule
-        && result == case["elsewhere"]["result"]
-    {
-        return Outcome::OnPurpose(rule);
-    }
     let list = |name: &str| case[name].as_array().cloned().unwrap_or_default();
     let plain = |column: &Json| {
         let column = column.as_str().unwrap_or_default();
@@ -243,6 +269,12 @@ pub(super) fn run(case: &Json) -> Outcome {
         return Outcome::Differs(format!(
             "  columns\n    recorded {recorded:?}\n    got      {columns:?}"
         ));
+    }
+    // Where Flink gives up the standard, another system says what would be right.
+    if let Some(rule) = rule
+        && result == case["elsewhere"]["result"]
+    {
+        return Outcome::OnPurpose(rule);
     }
     let (got, recorded) = match case["result_only"] == true {
         true => (result.as_array().cloned().unwrap_or_default(), list("result")),
