@@ -203,8 +203,12 @@ Example:
   sql word-count 'SELECT word, count FROM count ORDER BY count DESC LIMIT 5' --at 10s
 
 Each component with keys is a table: the columns are its key and its states, as the last
-completed checkpoint has them. The table `publish` is the result of `topology.sql`. Without a
-query, the tables are listed.";
+completed checkpoint has them. Each sink is a table of the rows that it has made visible, under any
+recovery mechanism; `publish` is the result of `topology.sql`. Without a query, the tables are
+listed.
+
+The whole run is judged, also with --at. If the job fails, standard error says why, and the exit
+code is that of `run`.";
 
 /// What to do.
 #[derive(Clone, Debug, Subcommand)]
@@ -326,6 +330,9 @@ pub struct SqlArgs {
     /// Virtual time at which the state is read, e.g. 10s [default: the end]
     #[arg(long, value_name = "TIME", value_parser = values::span)]
     pub at: Option<Span>,
+    /// Print each row as a JSON object on a line of its own
+    #[arg(long)]
+    pub json: bool,
     /// Seed of all random choices: decimal, or hexadecimal after 0x
     #[arg(short, long, value_name = "N", default_value = "0", value_parser = values::seed)]
     #[arg(allow_negative_numbers = true)]

@@ -11,6 +11,7 @@ use stormglass_engine::observation::Observation;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::places::Places;
 use stormglass_scenarios::problem::Problem;
+use stormglass_scenarios::rows::{RowRecording, SinkRows};
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::Instant;
 use stormglass_sim::watch::Stamp;
@@ -18,9 +19,9 @@ use stormglass_sim::watch::Stamp;
 use crate::cli::{CommandResult, values};
 use crate::command::progress::Clock;
 use crate::files::{Output, STDOUT};
-use crate::html;
 use crate::summary::Report;
 use crate::words::Names;
+use crate::{html, rows};
 
 pub mod jsonl;
 pub mod perfetto;
@@ -37,6 +38,13 @@ pub struct OutputArgs {
     /// `-` is standard output; may be repeated
     #[arg(long = "export", value_name = "FORMAT=FILE", value_parser = export)]
     pub exports: Vec<Export>,
+    /// Write the rows that sinks made visible as JSON lines: sink, time, kind of change and fields;
+    /// the file `-` is standard output
+    #[arg(long, value_name = "FILE")]
+    pub rows: Option<PathBuf>,
+    /// With --rows: write the table that the changes add up to, sorted, instead of the changes
+    #[arg(long = "final", requires = "rows", conflicts_with = "from")]
+    pub final_table: bool,
     /// Write only what happened from this virtual time on, e.g. 20s
     #[arg(long, value_name = "TIME", value_parser = values::instant)]
     pub from: Option<Instant>,
@@ -103,6 +111,7 @@ impl OutputArgs {
         if self.html.is_some() || keeps {
             setup.past = true;
         }
+        setup.rows = setup.rows.max(self.row_recording());
         setup.brief = self.html.is_none() && !of(&[Format::Perfetto]);
         setup.chronicle |= !setup.brief;
         let (scenario, topology) = (setup.scenario.clone(), setup.topology.clone());
@@ -141,12 +150,41 @@ impl OutputArgs {
         Ok((outcome, Outputs(outputs)))
     }
 
-    /// Writes the page of a run, if it was requested. If an export has taken standard output, the
-    /// text of the answer moves to standard error.
-    pub fn finish(&self, report: &Report<'_>, outputs: Outputs, answer: &mut CommandResult) {
-        if self.exports.iter().any(|export| export.path == Path::new(STDOUT)) {
+    /// The rows that the report and `--rows` need.
+    pub(crate) fn row_recording(&self) -> RowRecording {
+        if self.rows.is_some() { RowRecording::All } else { RowRecording::First }
+    }
+
+    /// Number of outputs that go to standard output.
+    fn to_stdout(&self) -> usize {
+        let paths = self.exports.iter().map(|export| &export.path).chain(&self.rows);
+        paths.filter(|path| *path == Path::new(STDOUT)).count()
+    }
+
+    /// Writes the rows of a run, if they were requested. If they or an export take standard output,
+    /// the text of the answer moves to standard error.
+    pub(crate) fn write_rows(&self, all: &[SinkRows], answer: &mut CommandResult) {
+        if self.to_stdout() > 0 {
             answer.notes.push_str(&std::mem::take(&mut answer.text));
         }
+        let Some(path) = &self.rows else { return };
+        let (mut output, window) = (Output::new(path), self.window());
+        if self.final_table {
+            for mut sink in all.iter().cloned() {
+                sink.changes.retain(|change| window.contains(&change.at));
+                let lines = sink.table().into_iter().map(|row| row.table_line(&sink.sink));
+                lines.for_each(|line| output.write(line.as_bytes()));
+                answer.notes.push_str(&rows::unmatched(&sink));
+            }
+        } else {
+            rows::change_lines(all, &window).for_each(|line| output.write(line.as_bytes()));
+        }
+        answer.unwritten(output.finish_and_tell());
+    }
+
+    /// Writes the rows and the page of a run, if they were requested.
+    pub fn finish(&self, report: &Report<'_>, outputs: Outputs, answer: &mut CommandResult) {
+        self.write_rows(&report.outcome.rows, answer);
         if let Some(path) = &self.html {
             let mut output = Output::new(path);
             let window = self.window();
@@ -160,12 +198,16 @@ impl OutputArgs {
         }
     }
 
-    fn check(&self) -> Result<(), Problem> {
+    pub(crate) fn check(&self) -> Result<(), Problem> {
+        if self.to_stdout() > 1 {
+            let problem = Problem::new("", "only one output can go to standard output (`-`)");
+            return Err(problem.help("write the others to files"));
+        }
         let window = self.window();
-        if self.html.is_none() && self.exports.is_empty() && window != (Instant::ZERO..Instant::FAR)
-        {
+        let writes = self.html.is_some() || self.rows.is_some() || !self.exports.is_empty();
+        if !writes && window != (Instant::ZERO..Instant::FAR) {
             let problem = Problem::new("", "--from and --until limit what is written to a file");
-            return Err(problem.help("add --html FILE or --export FORMAT=FILE"));
+            return Err(problem.help("add --html FILE, --rows FILE or --export FORMAT=FILE"));
         }
         match window.is_empty() {
             true => Err(Problem::new("", "--from must be earlier than --until")),

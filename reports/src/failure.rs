@@ -1,10 +1,11 @@
 //! Why a run is broken: the invariant, what was found, the few events that matter, the faults and
 //! every option. The command that replays it comes last, at the end of the page.
 
-use stormglass_scenarios::checkers::finding::Violation;
+use stormglass_scenarios::checkers::finding::{Finding, Violation};
 use stormglass_scenarios::shrink::{PlanSize, Shrinkage};
 
 use crate::page::{Style, labelled};
+use crate::rows;
 use crate::summary::Report;
 use crate::words::{self, count, plural};
 
@@ -23,14 +24,27 @@ pub fn page(report: &Report<'_>) -> String {
     let sentence = format!("At {}: {}", words::instant(first.at), names.finding(&first.finding));
     out.push_str(&terminal.paragraph(&sentence));
     out.push_str(&events(report, first));
+    out.push_str(&wrong_rows(&first.finding));
     out.push('\n');
     for (number, other) in rest.iter().enumerate() {
         let label = if number == 0 { "also" } else { "" };
         let text = format!("{}: {}", other.invariant().name(), names.finding(&other.finding));
         out.push_str(&labelled(label, &text, 2, 12, terminal));
+        out.push_str(wrong_rows(&other.finding).trim_start_matches('\n'));
     }
     out.push_str(&options(report));
     out
+}
+
+/// The rows in which a table differs from the expected one.
+fn wrong_rows(finding: &Finding) -> String {
+    match finding {
+        Finding::RowsDiffer { difference, .. } => {
+            format!("\n{}", rows::difference_in_lines(difference))
+        }
+        Finding::Submitted { finding, .. } => wrong_rows(finding),
+        _ => String::new(),
+    }
 }
 
 /// The events that matter, aligned.

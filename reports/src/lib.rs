@@ -31,6 +31,7 @@
 //! - [`summary`]: one run on one page; [`failure`]: why it is broken; [`timeline`]: event by event.
 //! - [`prelude`]: what a crate with topologies of its own needs; [`testing`]: simulations in its
 //!   tests; `panics`: panics of its code, reported once.
+//! - [`rows`]: what sinks published, as tables and JSON lines.
 //! - [`spark`]: what flowed over time, a line each.
 //! - [`text`]: sentences about verdicts.
 //! - [`words`]: numbers, durations and observations as people read them; [`facts`]: observations as
@@ -59,6 +60,7 @@ mod panics;
 pub mod pinned;
 pub mod plot;
 pub mod prelude;
+pub mod rows;
 pub mod shell;
 pub mod spark;
 mod stderr;

@@ -15,7 +15,7 @@ use stormglass_sim::time::Span;
 
 use crate::page::{Align, Style, Table, Terminal, labelled, wrap};
 use crate::words::{self, Names, count, plural};
-use crate::{failure, spark, text, timeline};
+use crate::{failure, rows, spark, text, timeline};
 
 #[cfg(test)]
 mod tests;
@@ -75,6 +75,7 @@ impl Report<'_> {
             self.submitted(),
             self.recovered(),
             self.flow(),
+            rows::first(self),
             self.loaded(),
             spark::page(self),
             if self.timeline { timeline::page(self) } else { String::new() },

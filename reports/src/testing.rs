@@ -1,4 +1,4 @@
-//! Simulations in `cargo test`: run many seeds, keep the report of one as a snapshot, save each
+//! Simulations in `cargo test`: run many seeds, assert on the rows of one, save each
 //! failure as a case.
 //!
 //! ```no_run
@@ -18,8 +18,8 @@
 //!
 //! The replay prints a timeline, too, and writes the run as a page for a browser beside the case.
 //!
-//! [`Simulation::run`] returns the measurements and the report of one seed. The report is the same
-//! on every machine, so it can be kept as a snapshot:
+//! [`Simulation::run`] returns the rows, the measurements and the report of one seed. Assert on its
+//! [rows](TestRun::rows), or keep its results as a snapshot:
 //! `insta::assert_snapshot!(simulation.run(7).redacted())`.
 
 use std::ops::Range;
@@ -30,8 +30,9 @@ use stormglass_scenarios::bugs;
 use stormglass_scenarios::case::Case;
 use stormglass_scenarios::outcome::{RunOutcome, Verdict};
 use stormglass_scenarios::problem::Problem;
+use stormglass_scenarios::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::Scenario;
+use stormglass_scenarios::scenario::{Guarantee, Scenario};
 use stormglass_scenarios::topologies::Registry;
 
 use crate::cli::{CommandResult, ExitStatus};
@@ -41,8 +42,11 @@ use crate::page::Terminal;
 use crate::summary::Report;
 use crate::{panics, shell};
 
+mod rows;
 #[cfg(test)]
 mod tests;
+
+pub use rows::Rows;
 
 /// The environment variable that names a case. A test whose simulation has the scenario of that
 /// case runs it, and no seed.
@@ -73,6 +77,8 @@ pub struct TestRun {
     pub outcome: RunOutcome,
     /// The report that `stormglass run` prints, without colours.
     pub page: String,
+    /// The guarantee that the run was checked for.
+    guarantee: Guarantee,
 }
 
 impl Simulation {
@@ -129,9 +135,14 @@ impl Simulation {
     /// If the scenario names something that does not exist, such as a topology.
     #[track_caller]
     pub fn run(&self, seed: u64) -> TestRun {
+        self.run_with(seed, RowRecording::All)
+    }
+
+    #[track_caller]
+    fn run_with(&self, seed: u64, rows: RowRecording) -> TestRun {
         or_panic(match or_panic(self.case()) {
             Some((path, case)) => self.replay(&path, &case),
-            None => self.try_run(seed),
+            None => self.try_run(seed, rows),
         })
     }
 
@@ -146,7 +157,7 @@ impl Simulation {
         let mut unjudged = format!("there is no seed in {seeds:?}");
         let mut judged = false;
         for seed in seeds {
-            let TestRun { outcome, page } = self.run(seed);
+            let TestRun { outcome, page, .. } = self.run_with(seed, RowRecording::First);
             match outcome.verdict {
                 Verdict::Broken { .. } => {
                     panic!("seed {} of {} failed\n\n{page}", outcome.seed, self.name)
@@ -175,6 +186,7 @@ impl Simulation {
         let mut setup = case.setup(&self.registry, &|name| files.load(name))?;
         setup.record = true;
         setup.chronicle = true;
+        setup.rows = RowRecording::All;
         let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
         // Beside the case: `x-7.html` for `x-7.case.json`.
         let html = path.with_extension("").with_extension("html");
@@ -193,12 +205,13 @@ impl Simulation {
         let mut answer = CommandResult::new(page, ExitStatus::of(&outcome.verdict));
         outputs.finish(&report, files, &mut answer);
         let page = answer.text + &answer.notes;
-        Ok(TestRun { outcome, page })
+        Ok(TestRun { outcome, page, guarantee: scenario.guarantee })
     }
 
-    fn try_run(&self, seed: u64) -> Result<TestRun, Problem> {
+    fn try_run(&self, seed: u64, rows: RowRecording) -> Result<TestRun, Problem> {
         let load = |name: &str| self.files.load(name);
         let mut setup = Setup::new(&self.scenario, &self.registry, &load, seed)?;
+        setup.rows = rows;
         setup.bugs = self.bugs.iter().map(|bug| bugs::bug(bug)).collect::<Result<_, _>>()?;
         let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
         let (outcome, panic) = panics::quietly(|| setup.run());
@@ -217,7 +230,7 @@ impl Simulation {
         };
         let panic = panic.map_or(String::new(), |panic| format!("panic   {}\n", panic.place));
         let page = report.page() + &panic;
-        Ok(TestRun { outcome, page })
+        Ok(TestRun { outcome, page, guarantee: scenario.guarantee })
     }
 
     /// Writes the case of a failure.
@@ -236,17 +249,6 @@ impl Simulation {
         words.extend(settings.iter().flat_map(|set| ["--set".to_string(), set.clone()]));
         words.extend(self.bugs.iter().flat_map(|bug| ["--bug".to_string(), bug.clone()]));
         words
-    }
-}
-
-impl TestRun {
-    /// The report without its digest, which changes with every version of the engine.
-    pub fn redacted(&self) -> String {
-        let line = |line: &str| match line.split_once("digest  ") {
-            Some((before, _)) if before.trim().is_empty() => format!("{before}digest  [digest]\n"),
-            _ => format!("{line}\n"),
-        };
-        self.page.lines().map(line).collect()
     }
 }
 

@@ -32,7 +32,8 @@
 //!   them must be survived.
 //! * One run: [`run`] drives it; [`places`] has the addresses of its processes; `observer` receives
 //!   what they report, and passes it to [`checkers`] (the invariants) and to the metrics;
-//!   [`outcome`] is the result, and [`chronicle`] the recording, if one was asked for.
+//!   [`outcome`] is the result; [`rows`], what sinks made visible, and [`chronicle`], the
+//!   recording, are part of it if they were asked for.
 //! * One run after the other: [`savepoint`], taken or retained by one and restored by the next;
 //!   [`topic`], published by one and read by the next.
 //! * What the modules below know of a run, of whatever protocol it is: [`trial`].
@@ -60,4 +61,4 @@ pub mod trial;
 pub use stormglass_format::{
     budget, catalog, generate, input, json, plan, problem, scenario, schema, sql, topologies, units,
 };
-pub use stormglass_run::{checkers, chronicle, outcome, places, run, savepoint, topic};
+pub use stormglass_run::{checkers, chronicle, outcome, places, rows, run, savepoint, topic};

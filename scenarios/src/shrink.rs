@@ -144,6 +144,10 @@ pub fn shrink(
     let drawn = scenario.drawn(outcome.seed);
     let wanted = Reason::of(&outcome.violations()[0]);
     let mut text = Text::of(&drawn.origin).expect("a case has a text");
+    if wanted.invariant != Invariant::ExpectedRows {
+        // They are the rows of the whole input.
+        text.remove("expected-rows");
+    }
     if scenario.cluster.coordinators != drawn.cluster.coordinators {
         text.set("cluster.coordinators", u64::from(drawn.cluster.coordinators.min));
     }
@@ -307,9 +311,9 @@ impl Shrinker<'_> {
             ("times", Shrinker::plain),
         ];
         // Less input, a smaller cluster or other settings have other metrics: such a run would miss
-        // a threshold for another reason.
+        // a threshold for another reason. Likewise, less input gives other rows than the expected.
         let passes = match self.failure.wanted.invariant {
-            Invariant::Threshold => &passes[..6],
+            Invariant::Threshold | Invariant::ExpectedRows => &passes[..6],
             _ => &passes[..],
         };
         self.trying = "faults";

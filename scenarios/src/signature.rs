@@ -63,7 +63,7 @@ impl Reason {
 
 /// What the cluster was about when an invariant broke.
 fn phase(violation: &Violation, outcome: &RunOutcome) -> &'static str {
-    if violation.invariant() == Invariant::Threshold {
+    if matches!(violation.invariant(), Invariant::Threshold | Invariant::ExpectedRows) {
         return "run";
     }
     let at = violation.at;

@@ -232,6 +232,10 @@ impl Component {
 pub trait WholeInput: fmt::Debug + Send + Sync {
     /// The row that an output of the sink changes, and by how much the number of such rows changes.
     fn change<'a>(&self, output: &'a [Value]) -> (i64, &'a [Value]);
+    /// The SQL type of each column of the table; empty if columns have no declared types.
+    fn column_types(&self) -> Vec<String> {
+        Vec::new()
+    }
     /// The rows of the table in the end. None if they depend on the order of records.
     fn rows(&self, input: &[ReadRecord<'_>]) -> Option<Vec<Vec<Value>>>;
 }
@@ -278,6 +282,10 @@ impl Topology {
     /// All components, emitters before their subscribers.
     pub fn in_order(&self) -> impl DoubleEndedIterator<Item = &Component> {
         self.order.iter().map(|id| self.component(*id))
+    }
+    /// All sinks, ordered by name.
+    pub fn sinks(&self) -> impl Iterator<Item = &Component> + Clone {
+        self.components.iter().filter(|of| matches!(of.kind, ComponentKind::Sink(_)))
     }
     /// One component.
     pub fn component(&self, id: ComponentId) -> &Component {

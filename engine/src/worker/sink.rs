@@ -16,7 +16,7 @@ use super::links::Env;
 use crate::api::topology::Delivery;
 use crate::api::tuple::Head;
 use crate::cluster::Cluster;
-use crate::message::{Data, Gone};
+use crate::message::{Data, Gone, Message};
 use crate::model::checkpoint::Barrier;
 use crate::model::ids::{CheckpointId, TaskId};
 use crate::model::permit::CommitPermit;
@@ -107,6 +107,7 @@ impl Sink {
     /// Takes a batch.
     pub(crate) fn execute(&mut self, data: &Arc<Data>, env: &mut Env) {
         let (task, from, generation) = (self.task, data.from, env.generation);
+        env.cx.show(&Message::Data(Arc::clone(data)));
         env.notes.extend(data.batch.heads().map(|&(Head { root, child, .. }, _)| {
             Observation::Executed { task, from, generation, root, child, group: None }
         }));

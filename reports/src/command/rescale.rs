@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use stormglass_scenarios::problem::Problem;
+use stormglass_scenarios::rows::RowRecording;
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_scenarios::savepoint::{Savepoint, halfway};
 use stormglass_scenarios::topologies::Registry;
@@ -17,6 +18,7 @@ use crate::{files, shell};
 /// # Errors
 /// What is wrong with the arguments, or with a file that they name.
 pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Problem> {
+    args.outputs.check()?;
     let again = shell::command(&repeat(args));
     let (scenario, files) = files::scenario(&args.scenario, &args.settings)?;
     let mut settings = args.settings.clone();
@@ -27,6 +29,10 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
     first.bugs = super::bugs(&args.bugs)?;
     first.record = args.timeline;
     first.chronicle = true;
+    // Expected rows are those of both runs together.
+    let expected = std::mem::take(&mut first.expected);
+    let rows = if expected.is_empty() { args.outputs.row_recording() } else { RowRecording::All };
+    first.rows = rows;
     let (one, topology) = (Arc::clone(&first.scenario), Arc::clone(&first.topology));
     let (outcome, savepoint) = Run::new(first).finish_with_savepoint();
     note_panic(&outcome);
@@ -38,6 +44,7 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
              --seed {}\n",
             args.seed.wrapping_add(1)
         );
+        args.outputs.write_rows(&outcome.rows, &mut before);
         return Ok(before);
     };
     let seed = args.seed;
@@ -45,13 +52,16 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
     second.bugs = super::bugs(&args.bugs)?;
     second.record = args.timeline;
     second.chronicle = true;
+    (second.rows, second.expected) = (rows, expected);
     let (two, topology) = (Arc::clone(&second.scenario), Arc::clone(&second.topology));
     let outcome = second.run();
     note_panic(&outcome);
     let after = answer(&report(&two, &topology, &outcome, &again, args.timeline), false);
     let exit = if before.exit == ExitStatus::Holds { after.exit } else { before.exit };
     let text = format!("{}\n{}\n\n{}", before.text, between(&savepoint, args), after.text);
-    Ok(CommandResult::new(text, exit))
+    let mut answer = CommandResult::new(text, exit);
+    args.outputs.write_rows(&outcome.rows, &mut answer);
+    Ok(answer)
 }
 
 /// Describes the savepoint between the two runs.

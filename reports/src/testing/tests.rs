@@ -28,16 +28,43 @@ fn message(test: impl FnOnce()) -> String {
 }
 
 #[test]
-fn a_page_is_what_the_command_prints_and_can_be_redacted() {
+fn a_page_is_what_the_command_prints() {
     let simulation = Simulation::set("word-count", &SMALL);
     let run = simulation.run(3);
     assert_eq!(run.page, simulation.run(3).page);
     assert!(run.page.starts_with("holds: exactly-once, 5,000 records"), "{}", run.page);
-    let digest = run.outcome.digest.to_string();
-    assert!(run.page.contains(&digest) && !run.redacted().contains(&digest));
+    assert!(run.page.contains(&run.outcome.digest.to_string()));
     let again = "run word-count --seed 3 --set input.words.count=5000\n";
-    assert!(run.redacted().ends_with(again), "{}", run.redacted());
-    assert_eq!(run.page.lines().count(), run.redacted().lines().count());
+    assert!(run.page.ends_with(again), "{}", run.page);
+}
+
+#[test]
+fn a_snapshot_follows_the_results_and_nothing_else() {
+    let snapshot = |setting| Simulation::set("word-count", &[SMALL[0], setting]).run(3).redacted();
+    let same = snapshot("topology.parallelism.count=4");
+    assert_eq!(same, snapshot("topology.parallelism.count=5"));
+    assert_eq!(same, snapshot("checkpoint.interval=1001ms"));
+    assert_eq!(same, snapshot("cluster.workers=6"));
+    assert!(!same.contains("cargo") && !same.contains("run word-count"), "{same}");
+
+    // A change in the last row, which the snapshot does not list.
+    let mut run = Simulation::set("word-count", &SMALL).run(3);
+    assert_eq!(run.redacted(), same);
+    let last = run.outcome.rows[0].changes.iter_mut().max_by_key(|of| of.row.clone()).unwrap();
+    last.row.values = [last.row.values[0].clone(), i64::MAX.into()].into();
+    assert_ne!(run.redacted(), same);
+}
+
+#[test]
+fn an_unknown_sink_or_field_is_named_with_the_nearest_one() {
+    let run = Simulation::set("word-count", &SMALL).run(3);
+    assert_eq!(run.rows("publish").len(), 5_000);
+    let text = message(|| drop(run.rows("publsh")));
+    assert_eq!(text, "the topology has no sink `publsh`: did you mean `publish`?");
+    let text = message(|| _ = run.rows("publish").sum("cuont"));
+    assert_eq!(text, "the rows have no field `cuont`: did you mean `count`?");
+    let text = message(|| _ = run.rows("publish")[0].int("word"));
+    assert!(text.ends_with("not an integer"), "{text}");
 }
 
 #[test]

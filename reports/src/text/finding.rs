@@ -4,6 +4,7 @@ use stormglass_engine::observation::Call;
 use stormglass_scenarios::checkers::finding::{Finding, RegisterCall, Sentence};
 use stormglass_sim::node::NodeId;
 
+use crate::rows;
 use crate::words::{Names, amount, count, instant, plural};
 
 impl Names<'_> {
@@ -74,6 +75,10 @@ impl Names<'_> {
                     None => "the engine panicked".to_string(),
                 };
                 format!("{place}: {message} (event {event} of seed {seed})")
+            }
+            Finding::RowsDiffer { sink, file, difference } => {
+                let numbers = rows::difference_in_numbers(difference);
+                format!("the table of {sink} differs from `{file}`: {numbers}")
             }
             Finding::ThresholdMissed { threshold, found } => {
                 let found = amount(*found);

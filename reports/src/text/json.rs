@@ -63,14 +63,24 @@ pub fn violation(violation: &Violation, names: &Names<'_>) -> Value {
         Finding::Cluster { what, .. } => what.name(),
         finding => finding.name(),
     };
-    json!({
+    let mut value = json!({
         "law": violation.invariant(),
         "subject": violation.subject.to_string(),
         "finding": finding,
         "sentence": names.finding(&violation.finding),
         "at_ns": violation.at.nanos(),
         "events": events,
-    })
+    });
+    if let Finding::RowsDiffer { difference, .. } = &violation.finding {
+        let rows = |all: &[(String, u64)]| -> Value {
+            let row = |text: &str| serde_json::from_str::<Value>(text).unwrap_or_default();
+            all.iter().map(|(text, times)| json!({ "row": row(text), "times": times })).collect()
+        };
+        value["missing"] = rows(&difference.missing);
+        value["unexpected"] = rows(&difference.unexpected);
+        value["repeated"] = rows(&difference.repeated);
+    }
+    value
 }
 
 fn event(seen: &Witness, names: &Names<'_>) -> Value {

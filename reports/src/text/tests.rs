@@ -292,6 +292,15 @@ fn every_finding_has_its_sentence() {
         F::Unfinished { what: Standstill { after, pending, failing, obstacle: None } },
         F::Panicked { message: error(), event: 123, seed: 7, executing: Some((task, root)) },
         F::Panicked { message: error(), event: 123, seed: 7, executing: None },
+        F::RowsDiffer {
+            sink: Name("publish".to_string()),
+            file: Name("counts.jsonl".to_string()),
+            difference: stormglass_scenarios::rows::RowDifference {
+                missing: vec![("{\"count\":2}".to_string(), 2)],
+                unexpected: vec![("{\"count\":3}".to_string(), 1)],
+                repeated: Vec::new(),
+            },
+        },
         missed("latency.p99 < 2s", Amount::Time(Span::millis(2_300))),
         missed("lag.max <= 500", Amount::Records(12_000)),
         missed("throughput >= 1k/s", Amount::Rate(981_530)),

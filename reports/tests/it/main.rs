@@ -13,6 +13,7 @@ mod panics;
 mod program;
 mod readme;
 mod replay;
+mod rows;
 mod run_folders;
 mod shrinking;
 mod signals;

@@ -104,7 +104,15 @@ const DEEPEST: usize = 100;
 /// # Errors
 /// The first mistake, with its place.
 pub fn parse(json: &str) -> Result<TreeNode, Mistake> {
-    let mut parser = Parser { json, at: 0, depth: 0 };
+    parse_with(Parser { json, at: 0, depth: 0, keeps_null: false })
+}
+
+/// Parses a JSON text in which `null` is a value. Its node is a flag; its place has the word.
+pub(crate) fn parse_data(json: &str) -> Result<TreeNode, Mistake> {
+    parse_with(Parser { json, at: 0, depth: 0, keeps_null: true })
+}
+
+fn parse_with(mut parser: Parser<'_>) -> Result<TreeNode, Mistake> {
     let node = parser.value()?;
     match parser.peek() {
         None => Ok(node),
@@ -116,6 +124,7 @@ struct Parser<'a> {
     json: &'a str,
     at: usize,
     depth: usize,
+    keeps_null: bool,
 }
 
 impl Parser<'_> {
@@ -172,7 +181,7 @@ impl Parser<'_> {
             }
             // A key without a value is as good as none.
             self.peek();
-            if self.json[self.at..].starts_with("null") {
+            if !self.keeps_null && self.json[self.at..].starts_with("null") {
                 self.at += 4;
             } else {
                 let value = self.value()?;
@@ -224,6 +233,7 @@ impl Parser<'_> {
         match word {
             "true" => Ok(SettingsTree::Flag(true)),
             "false" => Ok(SettingsTree::Flag(false)),
+            "null" if self.keeps_null => Ok(SettingsTree::Flag(false)),
             word => {
                 let whole = word.parse().ok().map(SettingsTree::Whole);
                 let real =

@@ -7,9 +7,9 @@
 //! The modules, each importing only what stands before it: [`units`], numbers as people write them;
 //! [`problem`], what a mistake is answered with; [`json`], settings as JSON; [`scenario`], what a
 //! scenario says; `check`, which reads one and says what must hold between its values; [`schema`],
-//! its keys for editors; [`input`], the records; [`plan`], the faults of one run; [`budget`], which
-//! of them must be survived; [`generate`], which draws a plan for a seed; [`catalog`], the shipped
-//! scenarios.
+//! its keys for editors; [`input`], the records; [`rows`], what sinks publish and are expected to;
+//! [`plan`], the faults of one run; [`budget`], which of them must be survived; [`generate`], which
+//! draws a plan for a seed; [`catalog`], the shipped scenarios.
 //!
 //! Use it through `stormglass_scenarios`, which exports all of it.
 
@@ -21,6 +21,7 @@ pub mod input;
 pub mod json;
 pub mod plan;
 pub mod problem;
+pub mod rows;
 pub mod scenario;
 pub mod schema;
 pub mod units;

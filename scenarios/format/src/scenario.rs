@@ -229,6 +229,9 @@ scenario! {
     assume: Vec<Assumption> = Vec::new(),
     /// Limits on metrics, such as "latency.p99 < 2s". A run that misses one fails.
     thresholds: Vec<Threshold> = Vec::new(),
+    /// By sink: a file with the rows that its table must have at the end of every run, in any
+    /// order, as `run --rows FILE --final` writes them.
+    expected_rows: BTreeMap<String, String> = BTreeMap::new(),
     queries: Option<QuerySettings> = None,
     /// Operations while the job runs: each has `at` and one request.
     operations "operation": Vec<OperationSpec> = Vec::new(),

@@ -8,9 +8,9 @@
 //! `observer` receives every observation and passes it to [`checkers`], to `metrics` (recoveries,
 //! throughput) and to `follow`, the one model of who leads, which generation runs, which checkpoint
 //! is open and what is staged, which metrics, triggers and recordings ask; `retention` says which
-//! checkpoints a job can go back to; [`outcome`] is the result, and [`chronicle`] the recording for
-//! plots; [`savepoint`] is what one run leaves to the next, and [`topic`] what a run of another
-//! scenario publishes for it.
+//! checkpoints a job can go back to; [`outcome`] is the result, [`rows`] what sinks made visible,
+//! and [`chronicle`] the recording for plots; [`savepoint`] is what one run leaves to the next, and
+//! [`topic`] what a run of another scenario publishes for it.
 //!
 //! Use it through `stormglass_scenarios`, which exports what is public.
 
@@ -22,6 +22,7 @@ mod observer;
 pub mod outcome;
 pub mod places;
 mod retention;
+pub mod rows;
 pub mod run;
 pub mod savepoint;
 pub mod topic;

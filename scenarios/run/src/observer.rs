@@ -28,6 +28,7 @@ use crate::follow::Protocols;
 use crate::metrics::Metrics;
 use crate::places::Places;
 use crate::plan::{PlannedFault, Resolved, Trigger};
+use crate::rows::RowRecorder;
 use crate::scenario::{EventKind, Moment, Target};
 use crate::topic::TopicReader;
 use crate::units::Between;
@@ -84,6 +85,8 @@ pub(crate) struct RunObserver {
     pub(crate) told: Option<Vec<(Stamp, Observation)>>,
     /// Reads what a sink publishes, if another run has it for its input.
     pub(crate) topic: Option<Box<TopicReader>>,
+    /// Collects the rows that sinks make visible, if they are wanted.
+    pub(crate) rows: Option<Box<RowRecorder>>,
     /// The observers of submitted topologies: each has what the processes at its places observe.
     pub(crate) others: Vec<(Places, RunObserver)>,
 }
@@ -163,6 +166,7 @@ impl RunObserver {
             record: None,
             told: None,
             topic: None,
+            rows: None,
             others: Vec::new(),
         };
         for (fault, planned) in faults.iter().enumerate() {
@@ -427,6 +431,12 @@ impl Watcher<Node> for RunObserver {
     }
 
     fn shown(&mut self, at: Stamp, message: &Message) {
+        if let Some(other) = self.other(at.node) {
+            return other.shown(at, message);
+        }
+        if let (Some(rows), Message::Data(data)) = (&mut self.rows, message) {
+            rows.on_batch(data);
+        }
         if let Some(topic) = &mut self.topic {
             topic.accepted(at.time, message);
         }
@@ -450,6 +460,9 @@ impl RunObserver {
     fn staged(&mut self, at: Stamp, all: &[Observation]) {
         self.checkers.staged(at.time, all);
         self.protocols.transactions.staged(all);
+        if let Some(rows) = &mut self.rows {
+            rows.on_staged(all);
+        }
     }
 
     /// A task does its part for a checkpoint.
@@ -477,6 +490,9 @@ impl RunObserver {
         }
         if let Some(topic) = &mut self.topic {
             topic.observed(at.time, observation);
+        }
+        if let Some(rows) = &mut self.rows {
+            rows.on_observation(at.time, observation);
         }
         self.checkers.observed(at.time, at.node, observation);
         self.protocols.observed(at.time, at.node, observation);

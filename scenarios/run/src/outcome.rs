@@ -20,6 +20,7 @@ use crate::checkers::finding::{Name, UserText, Violation, Witness, named};
 use crate::checkers::pending::Standstill;
 use crate::chronicle::Chronicle;
 use crate::plan::{Plan, PlannedFault};
+use crate::rows::SinkRows;
 use crate::scenario::{Moment, ProtocolRole};
 use crate::topic::TopicFacts;
 use crate::units::names;
@@ -91,6 +92,10 @@ pub struct RunOutcome {
     pub detection: DetectionFacts,
     /// Published outputs by sink component, in name order.
     pub published: BTreeMap<String, u64>,
+    /// The changes that each sink made visible, as far as they were asked for: see
+    /// [`Setup::rows`](crate::run::Setup::rows).
+    #[serde(skip)]
+    pub rows: Vec<SinkRows>,
     /// Messages that workers refused, by what was wrong with them.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub refused: BTreeMap<&'static str, u64>,
@@ -633,6 +638,11 @@ impl RunOutcome {
     pub fn bottleneck(&self) -> Option<&ComponentFacts> {
         let busiest = self.components.iter().max_by_key(|of| of.busiest);
         busiest.filter(|of| of.busiest >= SATURATED)
+    }
+    /// The changes that a sink made visible; none if there is no such sink, or if rows were not
+    /// asked for.
+    pub fn rows_of(&self, sink: &str) -> Option<&SinkRows> {
+        self.rows.iter().find(|rows| rows.sink == sink)
     }
     /// How many faults took effect.
     pub fn effective_faults(&self) -> usize {

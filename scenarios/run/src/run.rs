@@ -6,7 +6,7 @@
 //! what no process reports, `upstream` runs the scenario that publishes the input, if one does;
 //! `tables` shows the state of a topology, `submitted` has the topologies that join later,
 //! `services` starts again who has ended, `durable` gathers what a run leaves to others, `limits`
-//! ends one that runs away.
+//! ends one that runs away, `published` has the rows of its sinks.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
@@ -40,6 +40,7 @@ use crate::outcome::{FaultOutcome, InputFacts, RunOutcome, Unjudged, Verdict, Wh
 use crate::places::{Places, network};
 use crate::plan::{Fork, Plan, PlannedFault, Resolved, Trigger};
 use crate::problem::Problem;
+use crate::rows::{ExpectedRows, RowRecording};
 use crate::savepoint::Savepoint;
 use crate::scenario::{InputSource, Scenario};
 use crate::topic::TopicFacts;
@@ -52,6 +53,7 @@ mod inspect;
 mod limits;
 mod load;
 mod proofs;
+mod published;
 mod services;
 mod steps;
 mod strike;
@@ -63,7 +65,7 @@ use effects::{Endings, FaultState, Later};
 use limits::Limits;
 pub use submitted::Submission;
 use submitted::Submitted;
-pub use tables::ComponentTable;
+pub use tables::{ComponentTable, TablesAndRows};
 
 /// What a panic carries.
 type Panic = Box<dyn std::any::Any + Send>;
@@ -97,6 +99,10 @@ pub struct Setup {
     pub chronicle: bool,
     /// Whether the chronicle leaves checkpoints out: they take memory for as long as the run lasts.
     pub brief: bool,
+    /// Which of the published rows the outcome has. It changes nothing else.
+    pub rows: RowRecording,
+    /// The rows that sinks must have published in the end.
+    pub expected: Arc<[ExpectedRows]>,
     /// Whether [`Run::retained`] is going to be asked. It changes nothing else.
     pub retain: bool,
     /// Whether the outcome is to tell the occasions of planted bugs that are not switched on, too.
@@ -127,6 +133,7 @@ impl Setup {
             let plan = generate::plan(scenario, seed, input::duration(&input.0))?;
             Ok((input, plan))
         })?
+        .with_expected_rows(loader)?
         .with_submissions(registry, loader)
     }
 
@@ -174,6 +181,7 @@ impl Setup {
         Setup::make(&scenario, registry, plan.seed, |scenario, topology| {
             Ok((upstream::input(scenario, topology, registry, plan.seed, loader, &[])?, plan))
         })?
+        .with_expected_rows(loader)?
         .with_submissions(registry, loader)
     }
 
@@ -204,6 +212,8 @@ impl Setup {
             past: false,
             chronicle: false,
             brief: false,
+            rows: RowRecording::None,
+            expected: Arc::default(),
             retain: false,
             occasions: false,
             hasty: false,
@@ -290,7 +300,8 @@ impl Run {
     /// A run at time zero.
     pub fn new(mut setup: Setup) -> Run {
         let limits = Limits::new(&setup);
-        let submitted = std::mem::take(&mut setup.submitted);
+        let mut submitted = std::mem::take(&mut setup.submitted);
+        submitted.iter_mut().for_each(|submission| submission.setup.rows = setup.rows);
         let places = Places::new(&setup.scenario);
         let mut run = Run::at(setup, places, true);
         run.world.limit_work(limits.of_world(Instant::ZERO));
@@ -313,6 +324,7 @@ impl Run {
         let faults = if is_first { &plan.faults[..] } else { &[] };
         let mut observer = RunObserver::new(&conditions, &places, faults, storm);
         observer.record = record.then(Vec::new);
+        observer.rows = setup.row_recorder();
         if setup.chronicle {
             observer.start_recording(setup.brief);
         }
@@ -742,6 +754,7 @@ impl Run {
             leaders: observer.metrics.leader_facts(&observer.protocols),
             detection: observer.metrics.detection_facts(),
             published: observer.metrics.published(),
+            rows: if self.setup.rows == RowRecording::None { Vec::new() } else { self.rows() },
             refused: observer.metrics.refused.clone(),
             plan: resolved,
             probes: Probe::ALL.iter().map(|p| (p.name(), world.probe_hits(*p))).collect(),
@@ -768,6 +781,8 @@ impl Run {
             outcome.verdict = Verdict::CouldNotJudge(unjudged);
         } else if let Some(why) = self.overload.clone() {
             outcome.verdict = Verdict::CouldNotJudge(Unjudged::overloaded(why));
+        } else if let Some(violations) = self.check_expected_rows(&mut outcome) {
+            outcome.verdict = Verdict::Broken { violations };
         } else if outcome.is_vacuous() {
             outcome.verdict = Verdict::CouldNotJudge(Unjudged::vacuous());
         } else {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use stormglass_engine::api::value::Value;
 use stormglass_sim::settings::Mistake;
 
+use crate::cast;
 use crate::catalog::{Mode, Table};
 use crate::query::Planner;
 use crate::relation::{Column, Step};
@@ -19,12 +20,17 @@ pub struct GivenTable {
     pub name: String,
     /// Names of the columns.
     pub columns: Vec<String>,
+    /// SQL types of the first columns, where they are declared. Others follow from the values.
+    pub types: Vec<Option<String>>,
     /// The rows, each with a value for every column.
     pub rows: Vec<Vec<Value>>,
 }
 
-/// The type of a column, which follows from its values.
-fn ty(rows: &[Row], at: usize) -> SqlType {
+/// The type of a column: the declared one, or the one that follows from its values.
+fn ty(GivenTable { types, rows, .. }: &GivenTable, at: usize) -> SqlType {
+    if let Some(declared) = types.get(at).and_then(|name| SqlType::parse(name.as_deref()?)) {
+        return declared;
+    }
     let one = |row: &Row| match &row[at] {
         Value::Null => SqlType::Null,
         Value::Bool(_) => SqlType::Boolean,
@@ -42,6 +48,9 @@ fn ty(rows: &[Row], at: usize) -> SqlType {
 /// A value in the type of its column.
 fn typed(value: &Value, ty: SqlType) -> Value {
     match (value, ty) {
+        (Value::Str(text), ty) if !ty.is_text() => {
+            cast::read(text.trim_end_matches('Z'), ty).unwrap_or(Value::Null)
+        }
         (Value::Null | Value::Str(_), _) => value.clone(),
         (Value::Int(number), SqlType::Double) => Value::Float(*number as f64),
         (value, STRING) => Value::from(value.to_string()),
@@ -55,7 +64,7 @@ fn typed(value: &Value, ty: SqlType) -> Value {
 /// use stormglass_sql::{GivenTable, select};
 /// let rows = vec![vec!["a".into(), 2.into()], vec!["b".into(), 5.into()]];
 /// let columns = vec!["word".into(), "n".into()];
-/// let counts = GivenTable { name: "counts".into(), columns, rows };
+/// let counts = GivenTable { name: "counts".into(), columns, types: Vec::new(), rows };
 /// let found = select(&[counts], "SELECT word FROM counts WHERE n > 2").unwrap();
 /// assert_eq!(format!("{:?}", found.rows), r#"[["b"]]"#);
 /// ```
@@ -67,7 +76,7 @@ pub fn select(tables: &[GivenTable], query: &str) -> Result<GivenTable, Mistake>
     for table in tables {
         let columns = table.columns.iter().enumerate();
         let columns: Vec<Column> =
-            columns.map(|(at, name)| Column::new(name, ty(&table.rows, at))).collect();
+            columns.map(|(at, name)| Column::new(name, ty(table, at))).collect();
         let row = |row: &Row| {
             let values = row.iter().zip(&columns);
             values.map(|(value, column)| typed(value, column.ty)).collect()
@@ -96,6 +105,7 @@ pub fn select(tables: &[GivenTable], query: &str) -> Result<GivenTable, Mistake>
     let relation = planner.query(&read)?;
     let columns: Vec<String> = relation.columns.iter().map(|column| column.name.clone()).collect();
     let shown = relation.columns.iter().map(|column| (column.name.clone(), column.ty)).collect();
+    let types = relation.columns.iter().map(|column| Some(column.ty.to_string())).collect();
     let shown_columns = relation.columns.clone();
     let relation = relation.step(Step::Present(shown), shown_columns);
     let rows = Evaluation { tables: &contents, unordered: false }.rows(&relation);
@@ -105,5 +115,5 @@ pub fn select(tables: &[GivenTable], query: &str) -> Result<GivenTable, Mistake>
             mistake(&all, "this query needs a stream", "write it as `topology.sql` of a scenario")
         }
     })?;
-    Ok(GivenTable { name: "result".into(), columns, rows })
+    Ok(GivenTable { name: "result".into(), columns, types, rows })
 }

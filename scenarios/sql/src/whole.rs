@@ -401,6 +401,10 @@ impl WholeInput for WholeQuery {
         RowKind::count(output)
     }
 
+    fn column_types(&self) -> Vec<String> {
+        self.relation.columns.iter().map(|column| column.ty.to_string()).collect()
+    }
+
     fn rows(&self, input: &[ReadRecord<'_>]) -> Option<Vec<Row>> {
         let tables: Option<Vec<Contents>> =
             self.tables.iter().map(|of| contents(of, input)).collect();

@@ -40,6 +40,7 @@ mod replay;
 mod reported;
 mod rescale;
 mod restart_strategies;
+mod rows;
 mod shrinking;
 mod sinks;
 mod sources;

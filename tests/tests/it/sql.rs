@@ -6,9 +6,9 @@ use serde_json::{Value as Json, json};
 use stormglass_engine::api::changes::ToUpsert;
 use stormglass_engine::api::harness::TopologyHarness;
 use stormglass_engine::api::value::Value;
-use stormglass_scenarios::run::{Run, Setup};
+use stormglass_scenarios::rows::RowRecording;
+use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::topologies::Registry;
-use stormglass_sim::time::Instant;
 use stormglass_sql::SqlPlan;
 use stormglass_tests::runs::{assert_holds, scenario};
 
@@ -69,14 +69,13 @@ fn nexmark_survives_a_storm() {
         let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
         let load = |_: &str| Ok(Cow::Owned(file.clone()));
         let setup = Setup::new(&scenario("storm", &settings), &Registry::default(), &load, seed);
-        let mut run = Run::new(setup.unwrap_or_else(|problem| panic!("{problem}")));
-        run.advance(Instant::FAR);
-        let tables = run.tables().expect("it has checkpoints");
-        let table = tables.iter().find(|table| table.name == "publish").expect("there is a sink");
+        let setup = setup.unwrap_or_else(|problem| panic!("{problem}"));
+        let outcome = Setup { rows: RowRecording::All, ..setup }.run();
+        let table = outcome.rows_of("publish").expect("there is a sink").table();
         let mut rows: Vec<Json> =
-            table.rows.iter().map(|row| row.iter().map(plain).collect()).collect();
+            table.iter().map(|row| row.values.iter().map(plain).collect()).collect();
         rows.sort_by_cached_key(Json::to_string);
-        assert_holds(&run.finish());
+        assert_holds(&outcome);
         assert_eq!(json!(rows), case["result"], "{query}");
     }
 }

@@ -16,6 +16,7 @@ use stormglass_sim::time::{Instant, Span};
 
 use super::pending::Standstill;
 use crate::places::Places;
+use crate::rows::RowDifference;
 use crate::scenario::{Amount, Metric, Role, Threshold};
 
 pub use crate::budget::Name;
@@ -614,6 +615,10 @@ findings! {
     /// where.
     Panicked { message: UserText, event: u64, seed: u64, executing: Option<(TaskId, Root)> }
         = "panicked",
+
+    [ExpectedRows]
+    /// The table of a sink differs from the file of its expected rows.
+    RowsDiffer { sink: Name, file: Name, difference: RowDifference } = "rows-differ",
 
     [Threshold]
     /// A metric misses its threshold.

@@ -154,7 +154,8 @@ fn gone_back(delivery: Delivery) -> Mini {
 /// Each invariant is checked: these by the code that drives the run.
 #[test]
 fn every_invariant_has_a_checker() {
-    let by_run = [Invariant::Progress, Invariant::NoPanic, Invariant::Threshold];
+    let by_run =
+        [Invariant::Progress, Invariant::NoPanic, Invariant::ExpectedRows, Invariant::Threshold];
     let all = [Common::INVARIANTS, Recovery::INVARIANTS, &[&by_run]].concat().concat();
     let missing: Vec<_> = Invariant::ALL.iter().filter(|one| !all.contains(one)).collect();
     assert!(missing.is_empty(), "{missing:?}");

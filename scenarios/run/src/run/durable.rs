@@ -14,7 +14,7 @@ use stormglass_sim::time::Span;
 use super::{Run, Setup};
 use crate::checkers::recovery::barriers::snapshot::{CheckerSnapshot, Withheld};
 use crate::problem::Problem;
-use crate::savepoint::{Savepoint, halfway, refused};
+use crate::savepoint::{EarlierRows, Savepoint, halfway, refused};
 use crate::scenario::{Role, Scenario};
 use crate::topologies::Registry;
 use crate::units::Share;
@@ -38,7 +38,8 @@ pub(super) fn predecessor(
         let plan = generate::plan(calm, seed, input::duration(log))?;
         Ok(((log.clone(), None), plan))
     })?;
-    Ok(Run::new(setup).finish_with_savepoint().1)
+    let savepoint = Run::new(setup.clone()).finish_with_savepoint().1;
+    Ok(savepoint.map(|savepoint| savepoint.after(EarlierRows::OfRun(Box::new(setup)))))
 }
 
 impl Run {
@@ -75,7 +76,7 @@ impl Run {
     pub(super) fn savepoint(&self) -> Option<Arc<Savepoint>> {
         let known = self.world.watcher().checkers.recovery.at_the_end()?;
         let ending = self.metadata().filter_map(Metadata::ending).last()?;
-        self.gather(ending, known).ok()
+        Some(self.gather(ending, known).ok()?.after(EarlierRows::Recorded(self.rows())))
     }
 
     pub(super) fn metadata(&self) -> impl Iterator<Item = &Metadata> {

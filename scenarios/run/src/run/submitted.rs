@@ -27,6 +27,7 @@ use crate::input::{self, Loader};
 use crate::outcome::{RunOutcome, SubmittedFacts, Unjudged, Verdict, Why};
 use crate::places::Places;
 use crate::problem::Problem;
+use crate::rows::SinkRows;
 use crate::scenario::{ClusterSettings, Medium, Role, Scenario, SubmissionSpec};
 use crate::topologies::Registry;
 
@@ -86,7 +87,7 @@ impl Setup {
                 plan.faults.clone_from(&self.plan.faults);
                 Ok(((later(&log, after), topic), plan))
             })?;
-            self.submitted.push(Submission { at, setup });
+            self.submitted.push(Submission { at, setup: setup.with_expected_rows(&beside)? });
         }
         Ok(self)
     }
@@ -190,6 +191,14 @@ impl Run {
                 self.with_submitted(at, |run| (run.judge(), run.world.watcher().checkers.killed()));
             let Submitted { at, run, .. } = &self.submitted[at];
             let name = run.setup.topology.name();
+            // The same topology can be submitted several times.
+            let prefix = match outcome.submitted.iter().filter(|of| of.topology == name).count() {
+                0 => name.to_string(),
+                earlier => format!("{name}-{}", earlier + 1),
+            };
+            let named =
+                |rows: SinkRows| SinkRows { sink: format!("{prefix}/{}", rows.sink), ..rows };
+            outcome.rows.extend(of.rows.into_iter().map(named));
             outcome.submitted.push(SubmittedFacts {
                 topology: name.to_string(),
                 at: *at,

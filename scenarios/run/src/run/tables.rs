@@ -1,10 +1,15 @@
 //! The state of a running topology as tables, to look into.
 
-use stormglass_engine::api::topology::{Component, ComponentKind, Grouping, Topology};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use stormglass_engine::api::topology::{Component, Grouping, Topology};
 use stormglass_engine::api::value::Value;
+use stormglass_sim::time::Instant;
 
 use super::Run;
 use crate::checkers::recovery::Recovery;
+use crate::outcome::RunOutcome;
+use crate::rows::SinkRows;
 
 /// The state of a component: a row for each key.
 #[derive(Clone, Debug, PartialEq)]
@@ -28,9 +33,20 @@ fn key(topology: &Topology, component: &Component) -> Vec<String> {
     fields.iter().map(|at| stream.fields.0[usize::from(*at)].to_string()).collect()
 }
 
+/// The state of all components, if there are checkpoints, and the changes that sinks made visible.
+pub type TablesAndRows = (Option<Vec<ComponentTable>>, Vec<SinkRows>);
+
 impl Run {
-    /// The state of all components that have keys, as the last completed checkpoint has it, and the
-    /// tables that sinks publish as changes. None if the topology recovers without checkpoints.
+    /// As [`Run::finish`]; also returns [`Run::tables`] and [`Run::rows`] as they are at an
+    /// instant, or at the end if that comes first.
+    pub fn finish_with_tables(mut self, at: Instant) -> (RunOutcome, TablesAndRows) {
+        let panicked = catch_unwind(AssertUnwindSafe(|| self.advance(at))).err();
+        let tables = (self.tables(), self.rows());
+        (if panicked.is_some() { self.ended(panicked).0 } else { self.finish() }, tables)
+    }
+
+    /// The state of all components that have keys, as the last completed checkpoint has it. None
+    /// if the topology recovers without checkpoints.
     pub fn tables(&self) -> Option<Vec<ComponentTable>> {
         let (Recovery::Checkpoints(half) | Recovery::MicroBatches(half)) =
             &self.world.watcher().checkers.recovery
@@ -41,17 +57,7 @@ impl Run {
         let mut all = Vec::new();
         for component in topology.components() {
             let (at, name) = (usize::from(component.id.0), component.name.to_string());
-            let is_sink = matches!(component.kind, ComponentKind::Sink(_));
-            if let Some(input) = component.inputs.first().filter(|_| is_sink) {
-                if topology.whole_input().is_none() {
-                    continue;
-                }
-                // The first field is the kind of the change.
-                let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
-                let columns = stream.fields.0.iter().skip(1).map(ToString::to_string).collect();
-                let rows = half.oracle.results[at].rows().cloned().collect();
-                all.push(ComponentTable { name, columns, rows });
-            } else if let Some(table) = &half.oracle.tables[at] {
+            if let Some(table) = &half.oracle.tables[at] {
                 let timers = component.timing.timers.map(usize::from);
                 let is_state = |(at, _): &(usize, &Value)| Some(*at) != timers;
                 let cells = component.cells.iter().enumerate();

@@ -96,7 +96,8 @@ fn first(
         let input = input(other, topology, registry, seed, &beside, &readers)?;
         let plan = generate::plan(other, seed, input::duration(&input.0))?;
         Ok((input, plan))
-    })?;
+    })?
+    .with_expected_rows(&beside)?;
     if setup.from.is_some() {
         let message = format!("`{from}` starts from a savepoint: its topic lacks what came before");
         let help = "read a scenario without `rescaled-from`".to_string();
@@ -162,8 +163,7 @@ fn find_sink<'a>(
     topology: &'a Topology,
     name: Option<&str>,
 ) -> Result<&'a Component, (String, String)> {
-    let sinks = topology.components().iter().filter(|c| matches!(c.kind, ComponentKind::Sink(_)));
-    let sinks: Vec<&Component> = sinks.collect();
+    let sinks: Vec<&Component> = topology.sinks().collect();
     let names = || sinks.iter().map(|sink| sink.name.as_str());
     match (name, &sinks[..]) {
         (None, [only]) => Ok(only),

@@ -40,10 +40,6 @@ impl Results {
         let all = self.rows.keys().chain(other.rows.keys()).map(Vec::as_slice);
         all.filter(|row| self.rows.get(*row) != other.rows.get(*row)).collect()
     }
-    /// The rows of the table.
-    pub(crate) fn rows(&self) -> impl Iterator<Item = &Vec<Value>> {
-        self.rows.iter().flat_map(|(row, times)| (0..*times).map(move |_| row))
-    }
 
     /// How many entries are missing or different in others.
     pub(crate) fn missing_in(&self, other: &Results) -> u64 {

@@ -110,5 +110,7 @@ invariants! {
         "once faults stop, the job finishes in bounded time, unless the faults made that \
          impossible",
     NoPanic = "no-panic": "neither the engine nor user code panics",
+    ExpectedRows = "expected-rows":
+        "in the end, the table of a sink has the rows that its scenario expects",
     Threshold = "threshold": "the metrics of the run meet the thresholds of its scenario",
 }

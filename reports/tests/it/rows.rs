@@ -1,0 +1,123 @@
+//! `--rows`, expected rows and `sql`: what a job has published, on the command line.
+
+use serde_json::{Value, json};
+
+use crate::program::Folder;
+
+const SHOP: &str = r#"
+name = "shop"
+input = { rate = "2/s", partitions = 1, csv = { file = "sales.csv" } }
+checkpoint.interval = "500ms"
+
+[topology]
+name = "shop"
+sql = "CREATE TABLE sales (shop STRING, price DECIMAL(6, 2), sold TIMESTAMP(3))"
+query = "SELECT shop, SUM(price) AS revenue, MAX(sold) AS latest FROM sales GROUP BY shop"
+
+[[fault]]
+at = "1700ms"
+crash = { who = "worker-of:group" }
+"#;
+
+const SALES: &str = "shop,price,sold
+metz,9.50,2024-03-01 10:00:00
+lyon,,2024-03-01 10:00:01
+metz,1.00,2024-03-01 10:00:02.5
+nice,2.25,2024-03-01 10:00:03
+nice,1.00,2024-03-01 10:00:04
+";
+
+const TABLE: &str = r#"
+{"sink":"publish","row":{"shop":"lyon","revenue":null,"latest":"2024-03-01 10:00:01.000"}}
+{"sink":"publish","row":{"shop":"metz","revenue":10.50,"latest":"2024-03-01 10:00:02.500"}}
+{"sink":"publish","row":{"shop":"nice","revenue":3.25,"latest":"2024-03-01 10:00:04.000"}}
+"#;
+
+const EXPECT: [&str; 2] = ["--set", "expected-rows.publish=expected.jsonl"];
+
+fn shop(test: &str) -> Folder {
+    let folder = Folder::new(test);
+    folder.write("shop.toml", SHOP);
+    folder.write("sales.csv", SALES);
+    folder.write("expected.jsonl", TABLE);
+    folder
+}
+
+fn lines(text: &str) -> Vec<Value> {
+    text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+#[test]
+fn rows_are_json_lines_and_nothing_else() {
+    let folder = shop("rows_lines");
+    let ended = folder.run(&["run", "shop.toml", "--rows", "-"]);
+    assert_eq!(ended.code, Some(0), "{}", ended.err);
+    assert_eq!(ended.err, folder.run(&["run", "shop.toml"]).out);
+    let all = lines(&ended.out);
+    assert!(all.is_sorted_by_key(|line| line["time_ns"].as_u64().unwrap()));
+    let metz = all.iter().filter(|line| line["row"]["shop"] == "metz");
+    let metz: Vec<Value> =
+        metz.map(|line| json!([line["change"], line["row"]["revenue"]])).collect();
+    assert_eq!(json!(metz), json!([["+I", 9.5], ["-U", 9.5], ["+U", 10.5]]));
+
+    for more in [["--set", "recovery=changelog"], ["--rescale", "group=3"], ["--seed", "1"]] {
+        let run = [&["run", "shop.toml", "--rows", "-", "--final"], &more[..], &EXPECT].concat();
+        let ended = folder.run(&run);
+        assert_eq!(ended.out, TABLE.trim_start(), "{more:?}: {}", ended.err);
+        assert!(!ended.err.contains("broken"), "{more:?}: {}", ended.err);
+    }
+    let two = folder.run(&["run", "shop.toml", "--rows", "-", "--export", "jsonl=-"]);
+    assert_eq!((two.code, two.out.as_str()), (Some(64), ""));
+}
+
+#[test]
+fn other_rows_than_the_expected_ones_break_a_run_and_stay_so_in_its_case() {
+    let folder = shop("rows_expected");
+    folder.write("expected.jsonl", &TABLE.replace("10.50", "10.75"));
+    let ended = folder.run(&[&["run", "shop.toml", "--case", "c.json"][..], &EXPECT].concat());
+    assert_eq!(ended.code, Some(1), "{}{}", ended.out, ended.err);
+    for part in [
+        "broken: expected-rows",
+        r#"missing     {"shop":"metz","revenue":10.75,"#,
+        r#"unexpected  {"shop":"metz","revenue":10.50,"#,
+    ] {
+        assert!(ended.out.contains(part), "{}", ended.out);
+    }
+    assert_eq!(folder.run(&["replay", "c.json"]).code, Some(1));
+
+    // Less input would lack other rows, so all records stay.
+    folder.run(&["shrink", "c.json", "--jobs", "1"]);
+    let small: Value = serde_json::from_str(&folder.read("c.min.case.json")).unwrap();
+    let after = &small["shrunk"]["after"];
+    assert_eq!((&after["faults"], &after["records"]), (&json!(0), &json!(5)));
+
+    let campaign = ["campaign", "shop.toml", "--seeds", "2", "--jobs", "1", "--no-shrink"];
+    assert_eq!(folder.run(&[&campaign[..], &EXPECT].concat()).code, Some(1));
+    folder.write("expected.jsonl", TABLE);
+    assert_eq!(folder.run(&[&campaign[..], &EXPECT].concat()).code, Some(0));
+}
+
+#[test]
+fn sql_reads_published_rows_in_their_types_under_any_mechanism() {
+    let folder = shop("rows_sql");
+    let query = "SELECT shop, revenue * 2 AS twice FROM publish WHERE revenue > 4";
+    for recovery in ["recovery=checkpoints", "recovery=changelog", "recovery=active-replication"] {
+        let ended = folder.run(&["sql", "shop.toml", query, "--json", "--set", recovery]);
+        assert_eq!(ended.out, "{\"shop\":\"metz\",\"twice\":21.00}\n", "{}", ended.err);
+        assert_eq!((ended.code, ended.err.as_str()), (Some(0), ""));
+    }
+    let state =
+        folder.run(&["sql", "shop.toml", "SELECT * FROM `group`", "--set", "recovery=changelog"]);
+    assert_eq!(state.code, Some(64));
+    assert!(state.err.contains("only sinks are tables"), "{}", state.err);
+}
+
+#[test]
+fn sql_fails_if_the_job_fails() {
+    let folder = shop("rows_sql_fails");
+    let fails = ["--set", "topology.query=SELECT SUM(6 / (price - 1)) FROM sales"];
+    let run = folder.run(&[&["run", "shop.toml"][..], &fails].concat());
+    let sql = folder.run(&[&["sql", "shop.toml", "SELECT * FROM publish"][..], &fails].concat());
+    assert_eq!((run.code, sql.code), (Some(2), Some(2)));
+    assert!(sql.err.starts_with("not judged: ") && sql.err.contains("p0@2"), "{}", sql.err);
+}

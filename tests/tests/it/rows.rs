@@ -1,0 +1,152 @@
+//! The rows that sinks make visible, under each recovery mechanism and with each target. The right
+//! rows are computed here from the input, without the engine or the oracle.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_scenarios::rows::{FIRST_ROWS, RowRecording};
+use stormglass_scenarios::run::Setup;
+use stormglass_scenarios::scenario::Scenario;
+use stormglass_tests::runs::{assert_holds, numbers, scenario, setup};
+
+/// A worker crashes, and the receiver loses power twice while rows become visible.
+const SCENARIO: &str = r#"
+name = "rows"
+topology.name = "word-count"
+input = { rate = "200/s", words = { count = 1_200, vocabulary = 40 } }
+cluster.workers = 3
+checkpoint.interval = "500ms"
+
+[[fault]]
+at = "20%..30%"
+crash = { who = "worker-of:publish" }
+
+[[fault]]
+at = "45%..55%"
+crash = { who = "receiver", down = "200ms..500ms" }
+
+[[fault]]
+at = "70%..80%"
+crash-machine = { who = "receiver", down = "200ms..500ms" }
+"#;
+
+const AT_LEAST_ONCE: &str = "guarantee=at-least-once";
+const PLAIN: &str = "topology.sinks.publish=plain";
+const IDEMPOTENT: &str = "topology.sinks.publish=idempotent";
+
+/// Runs with all rows, which must not change the run. Also returns how often each word comes.
+fn run(settings: &[&str], seed: u64) -> (RunOutcome, BTreeMap<String, i64>) {
+    let settings: Vec<String> = settings.iter().map(ToString::to_string).collect();
+    let scenario = Scenario::parse_with(SCENARIO, "rows.toml", &settings);
+    let setup = setup(&Arc::new(scenario.unwrap_or_else(|problem| panic!("{problem}"))), seed);
+    let mut words = BTreeMap::new();
+    for record in setup.log.partitions.iter().flat_map(|partition| partition.records()) {
+        *words.entry(record.text.to_string()).or_default() += 1;
+    }
+    let outcome = Setup { rows: RowRecording::All, ..setup.clone() }.run();
+    assert_holds(&outcome);
+    assert_eq!(RunOutcome { rows: Vec::new(), ..outcome.clone() }, setup.run(), "{settings:?}");
+    (outcome, words)
+}
+
+/// The table of the only sink.
+fn table(outcome: &RunOutcome) -> Vec<(String, i64)> {
+    let [sink] = &outcome.rows[..] else { panic!("there is one sink") };
+    let table = sink.table();
+    table.iter().map(|row| (row.text("word").into(), row.values[1].as_int().unwrap())).collect()
+}
+
+/// Each word with each of its counts.
+fn running_counts(words: &BTreeMap<String, i64>) -> Vec<(String, i64)> {
+    words.iter().flat_map(|(word, count)| (1..=*count).map(|n| (word.clone(), n))).collect()
+}
+
+fn seeds() -> std::ops::Range<u64> {
+    numbers("ROWS_SEEDS", 0..1)
+}
+
+#[test]
+fn exactly_once_gives_each_row_once() {
+    for settings in [
+        &["recovery=checkpoints"][..],
+        &["recovery=micro-batches"],
+        &["recovery=changelog"],
+        &["recovery=active-replication"],
+        &["sink.database=true"],
+        &["rescaled-from.count=2"],
+    ] {
+        for seed in seeds() {
+            let (outcome, words) = run(settings, seed);
+            assert_eq!(table(&outcome), running_counts(&words), "{settings:?}, seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn a_sink_with_keys_ends_with_the_last_row_of_each_key() {
+    let totals =
+        ["topology.name=word-totals", "fault.1.crash.who=worker", "recovery=micro-batches"];
+    for settings in [
+        &[IDEMPOTENT][..],
+        &[IDEMPOTENT, "sink.database=true"],
+        &[IDEMPOTENT, "cluster.table-nodes=3"],
+        &[IDEMPOTENT, "rescaled-from.count=2"],
+        &totals,
+    ] {
+        for seed in seeds() {
+            let (outcome, words) = run(settings, seed);
+            assert_eq!(table(&outcome), Vec::from_iter(words), "{settings:?}, seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn duplicates_are_there_where_they_happened() {
+    let mut duplicates = 0;
+    for target in ["sink.database=false", "sink.database=true"] {
+        for seed in seeds() {
+            let (outcome, words) = run(&[AT_LEAST_ONCE, PLAIN, target], seed);
+            let mut rows = table(&outcome);
+            let repeated = (rows.len() - 1_200) as u64;
+            // A database also shows what became durable just before a crash.
+            assert!(repeated >= outcome.duplicates.outputs, "{target}, seed {seed}");
+            assert!(repeated == outcome.duplicates.outputs || target != "sink.database=false");
+            duplicates += repeated;
+            rows.dedup();
+            assert_eq!(rows, running_counts(&words), "{target}, seed {seed}");
+        }
+    }
+    assert!(duplicates > 0);
+}
+
+#[test]
+fn without_checkpoints_each_record_has_a_row() {
+    for [recovery, target] in [
+        ["recovery=acking", "sink.database=false"],
+        ["recovery=acking", "sink.queue={}"],
+        ["recovery=stateful-bolts", "sink.database=false"],
+        ["recovery=replay", "sink.database=false"],
+    ] {
+        for seed in seeds() {
+            let (outcome, words) = run(&[AT_LEAST_ONCE, recovery, target], seed);
+            let rows = table(&outcome);
+            let (found, published) = (rows.len() as u64, outcome.published["publish"]);
+            assert!(found == published || found > published && target == "sink.queue={}");
+            for (word, count) in words {
+                let found = rows.iter().filter(|(other, _)| *other == word).count();
+                assert!(found as i64 >= count, "{recovery}, seed {seed}: {word}");
+            }
+        }
+    }
+}
+
+#[test]
+fn submitted_topologies_have_rows_of_their_own() {
+    let setup = setup(&scenario("shared-cluster", &[]), 0);
+    let outcome = Setup { rows: RowRecording::First, ..setup }.run();
+    let views = outcome.rows_of("page-views/publish").expect("it was submitted");
+    assert_eq!(views.changes.len(), FIRST_ROWS);
+    assert!(views.changes[0].row.get("page").is_some());
+    assert_eq!(outcome.rows_of("publish").unwrap().changes.len(), FIRST_ROWS);
+}
