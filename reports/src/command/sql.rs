@@ -94,14 +94,7 @@ fn of_sink(sink: &SinkRows) -> GivenTable {
 
 /// The result of a query as a table, or as one JSON object per row.
 fn result(GivenTable { columns, types, rows, .. }: GivenTable, json: bool) -> String {
-    let mut fields: Vec<RowField> = Vec::new();
-    for (name, sql_type) in columns.into_iter().zip(types) {
-        // Columns with the same name are numbered, as those of `topology.sql` are.
-        let mut names = [name.clone()].into_iter().chain((2..).map(|n| format!("{name}-{n}")));
-        let name = names.find(|name| fields.iter().all(|of| of.name != *name)).unwrap_or_default();
-        fields.push(RowField { name, sql_type });
-    }
-    let fields: Arc<[RowField]> = fields.into();
+    let fields: Arc<[RowField]> = RowField::named(columns.into_iter().zip(types)).into();
     let row = |values: Vec<Value>| PublishedRow { values: values.into(), fields: fields.clone() };
     let all: Vec<PublishedRow> = rows.into_iter().map(row).collect();
     match json {

@@ -45,8 +45,19 @@ impl RowField {
         let types = topology.whole_input().map_or(Vec::new(), |whole| whole.column_types());
         // The first field is the kind of the change.
         let types = [None].into_iter().chain(types.into_iter().map(Some));
-        let fields = stream.fields.0.iter().zip(types.chain(std::iter::repeat(None)));
-        fields.map(|(name, sql_type)| RowField { name: name.to_string(), sql_type }).collect()
+        let names = stream.fields.0.iter().map(ToString::to_string);
+        RowField::named(names.zip(types.chain(std::iter::repeat(None))))
+    }
+
+    /// Fields with these names and types. Names that repeat are numbered: `time`, `time-2`.
+    pub fn named(all: impl Iterator<Item = (String, Option<String>)>) -> Vec<RowField> {
+        let mut fields: Vec<RowField> = Vec::new();
+        for (name, sql_type) in all {
+            let mut names = [name.clone()].into_iter().chain((2..).map(|n| format!("{name}-{n}")));
+            let name = names.find(|name| fields.iter().all(|of| of.name != *name));
+            fields.push(RowField { name: name.unwrap_or_default(), sql_type });
+        }
+        fields
     }
 
     /// Whether the field is a decimal: its values are strings of digits.

@@ -106,7 +106,8 @@ fn duplicates_are_there_where_they_happened() {
     let mut duplicates = 0;
     for target in ["sink.database=false", "sink.database=true"] {
         for seed in seeds() {
-            let (outcome, words) = run(&[AT_LEAST_ONCE, PLAIN, target], seed);
+            let (outcome, words) =
+                run(&[AT_LEAST_ONCE, PLAIN, target, "checkpoint.interval=2s"], seed);
             let mut rows = table(&outcome);
             let repeated = (rows.len() - 1_200) as u64;
             // A database also shows what became durable just before a crash.

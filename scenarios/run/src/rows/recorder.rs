@@ -279,7 +279,7 @@ impl SinkRecorder {
             let all = RowField::of(topology, input);
             let has_changes = RowField::has_changes(topology, input);
             let shown = match delivery {
-                Delivery::Aggregating => key_and_last(&all, &input.key),
+                Delivery::Aggregating => sum_fields(&all, &input.key),
                 _ => all[usize::from(has_changes)..].to_vec(),
             };
             for field in shown {
@@ -321,7 +321,7 @@ impl SinkRecorder {
             let values = key_and_last(values, key);
             self.sums.entry(fingerprint(&values[..key.len()])).or_insert_with(|| PublishedRow {
                 values: values.into(),
-                fields: key_and_last(all, key).into(),
+                fields: sum_fields(all, key).into(),
             });
             return;
         }
@@ -458,6 +458,10 @@ impl SinkRecorder {
 /// The row of an aggregating sink: the key of a tuple, and its last field.
 fn key_and_last<T: Clone>(all: &[T], key: &[u16]) -> Vec<T> {
     pick(all, key).into_iter().chain(all.last().cloned()).collect()
+}
+
+fn sum_fields(all: &[RowField], key: &[u16]) -> Vec<RowField> {
+    RowField::named(key_and_last(all, key).into_iter().map(|field| (field.name, field.sql_type)))
 }
 
 fn pick<T: Clone>(all: &[T], positions: &[u16]) -> Vec<T> {
