@@ -56,24 +56,31 @@
 //! What is rarer is in [`stormglass::engine`](crate::engine) and
 //! [`stormglass::scenarios`](crate::scenarios).
 
+pub use stormglass_engine::api::bolts::{Deduplicate, Enrich, RunningAggregate, Transform};
 pub use stormglass_engine::api::builder::TopologyBuilder;
 pub use stormglass_engine::api::cell::Ttl;
 pub use stormglass_engine::api::component::{
     Bolt, BoltContext, Collector, ComponentError, Outcome, Record, Spout, SpoutContext,
 };
+pub use stormglass_engine::api::harness::{BoltHarness, TopologyHarness};
+pub use stormglass_engine::api::join::{Join, JoinInput, JoinKind};
+pub use stormglass_engine::api::pattern::{Pattern, Skip};
 pub use stormglass_engine::api::state::{
-    AggregatingState, BroadcastState, ListState, MapState, OperatorListState, ReducingState,
-    ValueState,
+    Aggregate, AggregatingState, BroadcastState, ListState, MapState, OperatorListState,
+    ReducingState, ValueState,
 };
 pub use stormglass_engine::api::stream::Declarer;
 pub use stormglass_engine::api::time::{Timer, WatermarkStrategy};
 pub use stormglass_engine::api::tuple::Tuple;
 pub use stormglass_engine::api::value::Value;
-pub use stormglass_engine::api::window::{COUNT, Window};
+pub use stormglass_engine::api::window::{
+    AVERAGE, COLLECT, COUNT, DISTINCT, Evictor, SUM, SessionGap, Window, WindowTrigger,
+};
+pub use stormglass_scenarios::rows::PublishedRow;
 pub use stormglass_scenarios::topologies::Registry;
 pub use stormglass_scenarios::topologies::topic::TopicSpout;
 pub use stormglass_scenarios::topologies::words::Words;
 pub use stormglass_sim::settings;
 pub use stormglass_sim::time::Span;
 
-pub use crate::testing::Simulation;
+pub use crate::testing::{Rows, Simulation};

@@ -55,6 +55,14 @@ impl Span {
     pub const fn secs(n: u64) -> Span {
         Span(n * 1_000_000_000)
     }
+    /// A number of minutes.
+    pub const fn mins(n: u64) -> Span {
+        Span::secs(n * 60)
+    }
+    /// A number of hours.
+    pub const fn hours(n: u64) -> Span {
+        Span::mins(n * 60)
+    }
     /// Nanoseconds.
     pub const fn as_nanos(self) -> u64 {
         self.0

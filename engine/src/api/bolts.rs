@@ -1,4 +1,5 @@
-//! Ready-made bolts: filter and map tuples, aggregate by key, enrich from a table, answer requests.
+//! Ready-made bolts: filter and map tuples, remove duplicates, aggregate by key, enrich from a
+//! table, answer requests.
 //!
 //! ```
 //! use stormglass_engine::api::bolts::{RunningAggregate, Transform};
@@ -28,13 +29,13 @@ use core::fmt;
 
 use smol_str::SmolStr;
 
-use crate::api::cell::{Cell, CellKind};
+use crate::api::cell::{Cell, CellKind, Ttl};
 use crate::api::component::{Bolt, BoltContext, ComponentError, Outcome};
-use crate::api::state::{Aggregate, BroadcastState};
+use crate::api::state::{Aggregate, BroadcastState, ValueState};
 use crate::api::stream::Declarer;
 use crate::api::tuple::Tuple;
 use crate::api::value::Value;
-use crate::api::window::place;
+use crate::api::window::{aggregated, place};
 
 #[cfg(test)]
 mod tests;
@@ -61,6 +62,8 @@ type Rows = dyn Fn(&Tuple<'_>) -> Result<Vec<Vec<Value>>, ComponentError> + Send
 #[derive(Clone)]
 pub struct Transform {
     fields: Vec<SmolStr>,
+    /// Whether the fields are those of the input.
+    copies: bool,
     rows: Arc<Rows>,
 }
 
@@ -81,7 +84,7 @@ impl Transform {
             true => Ok(vec![pick(tuple, &kept)?]),
             false => Ok(vec![]),
         };
-        Transform { fields: names(fields), rows: Arc::new(rows) }
+        Transform { fields: names(fields), copies: true, rows: Arc::new(rows) }
     }
     /// Emits one tuple for each: `row` gives a value for each of these fields.
     pub fn map(
@@ -95,16 +98,55 @@ impl Transform {
         fields: &[&str],
         rows: impl Fn(&Tuple<'_>) -> Vec<Vec<Value>> + Send + Sync + 'static,
     ) -> Transform {
-        Transform { fields: names(fields), rows: Arc::new(move |tuple| Ok(rows(tuple))) }
+        let rows = Arc::new(move |tuple: &Tuple<'_>| Ok(rows(tuple)));
+        Transform { fields: names(fields), copies: false, rows }
     }
 }
 
 impl Bolt for Transform {
     fn declare(&self, declarer: &mut Declarer) {
         declare(declarer, &[&self.fields]);
+        if self.copies {
+            declarer.input_fields(.., &self.fields);
+        }
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         (self.rows)(tuple)?.iter().for_each(|row| cx.emit(row));
+        Ok(())
+    }
+}
+
+/// Emits the first tuple of each key, and drops the later ones.
+#[derive(Clone, Debug)]
+pub struct Deduplicate {
+    keys: Vec<SmolStr>,
+    fields: Vec<SmolStr>,
+    seen: ValueState,
+}
+
+impl Deduplicate {
+    /// `keys` are the fields that identify a tuple, and by which the input is grouped. The bolt
+    /// emits them, and then `fields`.
+    pub fn new(keys: &[&str], fields: &[&str]) -> Deduplicate {
+        Deduplicate { keys: names(keys), fields: names(fields), seen: ValueState::new(0, "seen") }
+    }
+    /// Forgets a key after a time-to-live, in processing time. By default keys are kept for ever.
+    #[must_use]
+    pub fn ttl(self, ttl: Ttl) -> Deduplicate {
+        Deduplicate { seen: self.seen.ttl(ttl), ..self }
+    }
+}
+
+impl Bolt for Deduplicate {
+    fn declare(&self, declarer: &mut Declarer) {
+        declare(declarer, &[&self.keys, &self.fields]);
+        declarer.state(self.seen).input_key(.., &self.keys).input_fields(.., &self.fields);
+    }
+    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        if cx.get(self.seen).is_none() {
+            cx.put(self.seen, true.into());
+            cx.emit(&[pick(tuple, &self.keys)?, pick(tuple, &self.fields)?].concat());
+        }
         Ok(())
     }
 }
@@ -124,8 +166,8 @@ pub struct RunningAggregate {
 const AGGREGATED: Cell = Cell::new(0, "aggregated", CellKind::Aggregating);
 
 impl RunningAggregate {
-    /// `keys` are the fields by which the input is grouped. The result is called like the field; if
-    /// the tuples do not have that, null is aggregated.
+    /// `keys` are the fields by which the input is grouped. The result is called like the field;
+    /// [`COUNT`](crate::api::window::COUNT) reads none, and takes any name.
     pub fn new(keys: &[&str], (field, aggregate): (&str, &'static dyn Aggregate)) -> Self {
         RunningAggregate { keys: names(keys), field: field.into(), aggregate, request: None }
     }
@@ -142,12 +184,20 @@ impl Bolt for RunningAggregate {
     fn declare(&self, declarer: &mut Declarer) {
         let request = self.request.as_slice();
         declare(declarer, &[request, &self.keys, core::slice::from_ref(&self.field)]);
-        declarer.cell(AGGREGATED);
+        declarer.cell(AGGREGATED).input_key(.., &self.keys).input_fields(1.., request);
+        if self.request.is_some() {
+            declarer.input_count = Some((2, usize::MAX, "2: first the tuples, then the requests"));
+        }
+        if self.aggregate.reads_values() {
+            let inputs = if self.request.is_some() { 1 } else { usize::MAX };
+            declarer.input_fields(..inputs, &[&self.field]);
+        }
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let is_request = self.request.is_some() && tuple.input > 0;
         if !is_request {
             let item = tuple.get(&self.field).unwrap_or(&Value::Null);
+            aggregated(item, &self.field, self.aggregate)?;
             cx.update(&AGGREGATED, &mut |all| {
                 if *all == Value::Null {
                     *all = self.aggregate.create();
@@ -193,7 +243,9 @@ impl Enrich {
 impl Bolt for Enrich {
     fn declare(&self, declarer: &mut Declarer) {
         declare(declarer, &[&self.fields, &self.columns]);
-        declarer.state(TABLE);
+        declarer.state(TABLE).input_fields(.., &[&self.key]);
+        declarer.input_fields(..1, &self.fields).input_fields(1.., &self.columns);
+        declarer.input_count = Some((2, usize::MAX, "2: first the tuples, then the table"));
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let key = &tuple.values[place(tuple.fields, &self.key)?];

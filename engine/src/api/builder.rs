@@ -25,6 +25,7 @@ use crate::api::value::Value;
 use crate::model::ids::{ComponentId, StreamId, TaskId};
 
 mod foreign;
+mod requirements;
 mod timing;
 
 /// A mistake in a topology.
@@ -82,6 +83,8 @@ pub struct ComponentBuilder {
     watermarks: Option<(SmolStr, WatermarkStrategy)>,
     /// Of a spout: the topic that it reads, if that is not the first.
     topic: Option<SmolStr>,
+    /// The first call that has no meaning for this component, with the remedy.
+    misplaced: Option<&'static str>,
 }
 
 #[derive(Clone, Debug)]
@@ -221,6 +224,7 @@ impl TopologyBuilder {
             inputs,
             watermarks: None,
             topic: None,
+            misplaced: None,
         });
         self.components.last_mut().expect("just added")
     }
@@ -379,10 +383,14 @@ impl ComponentBuilder {
     /// so under this key, and is grouped by it instead of by the subscription's own grouping. A
     /// topic has all records with the same key in one partition.
     pub fn key(&mut self, fields: &[&str]) -> &mut Self {
-        if let Some(last) = self.inputs.last_mut() {
-            last.key = fields.iter().map(SmolStr::new).collect();
+        let Some(last) = self.inputs.last_mut() else {
+            return self.misplace("`.key(..)` comes before any subscription: call it after one");
+        };
+        last.key = fields.iter().map(SmolStr::new).collect();
+        match self.kind {
+            ComponentKind::Sink(_) => self,
+            _ => self.misplace("only a sink has `.key(..)`: the key of a bolt is `.fields(..)`"),
         }
-        self
     }
     /// Makes a sink idempotent: it writes each tuple immediately under its key, and the last write
     /// of a key wins. Each input needs a [`ComponentBuilder::key`] or a grouping by fields, so that
@@ -403,12 +411,18 @@ impl ComponentBuilder {
     /// milliseconds since 1970. They are sent only where a bolt behind it sets timers.
     pub fn watermarks(&mut self, field: &str, strategy: WatermarkStrategy) -> &mut Self {
         self.watermarks = Some((SmolStr::new(field), strategy));
-        self
+        match self.kind {
+            ComponentKind::Spout(_) => self,
+            _ => self.misplace("only a spout makes watermarks: move `.watermarks(..)` there"),
+        }
     }
     /// Makes a spout read another topic than the scenario's `input`: one of its `topics`.
     pub fn reads(&mut self, topic: &str) -> &mut Self {
         self.topic = Some(SmolStr::new(topic));
-        self
+        match self.kind {
+            ComponentKind::Spout(_) => self,
+            _ => self.misplace("only a spout reads a topic: move `.reads(..)` there"),
+        }
     }
     /// Sets the simulated CPU time per tuple. Default 20 us.
     pub fn cpu(&mut self, a_tuple: Span) -> &mut Self {
@@ -428,9 +442,16 @@ impl ComponentBuilder {
 
     /// Sets how a sink hands its records over.
     pub fn delivery(&mut self, delivery: Delivery) -> &mut Self {
-        if let ComponentKind::Sink(how) = &mut self.kind {
-            *how = delivery;
-        }
+        let ComponentKind::Sink(how) = &mut self.kind else {
+            return self
+                .misplace("only a sink can be plain, idempotent or aggregating: add a sink");
+        };
+        *how = delivery;
+        self
+    }
+
+    fn misplace(&mut self, mistake: &'static str) -> &mut Self {
+        self.misplaced.get_or_insert(mistake);
         self
     }
 
@@ -489,7 +510,7 @@ impl ComponentBuilder {
         let mine = declared[at].clone();
         let reads = self.foreign_reads(all, ids, declared, &mine)?;
         let Declarer { streams, cells, operator_cells, remembers, manual_ack, mistake, .. } = mine;
-        if let Some(mistake) = mistake {
+        if let Some(mistake) = mistake.or(self.misplaced.map(String::from)) {
             return Err(self.error(mistake));
         }
         let duplicate = |(n, stream): &(usize, &crate::api::stream::Stream)| {
@@ -565,6 +586,7 @@ impl ComponentBuilder {
                 )));
             }
         }
+        self.check_requirements(&declared[at], &inputs, declared)?;
         let keyless = |input: &Input| !matches!(input.grouping, Grouping::Fields(_));
         if let ComponentKind::Sink(how) = self.kind
             && how.is_keyed()

@@ -101,7 +101,7 @@ impl ToRetract {
 impl Bolt for ToRetract {
     fn declare(&self, declarer: &mut Declarer) {
         declare(declarer, &[&names(&[CHANGE]), &self.keys, &self.fields]);
-        declarer.state(ROW);
+        declarer.state(ROW).input_key(.., &self.keys).input_fields(.., &self.fields);
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let (key, row) = (pick(tuple, &self.keys)?, pick(tuple, &self.fields)?);
@@ -153,7 +153,8 @@ impl ToUpsert {
 impl Bolt for ToUpsert {
     fn declare(&self, declarer: &mut Declarer) {
         declare(declarer, &[&self.keys, &self.fields]);
-        declarer.state(ROWS);
+        declarer.state(ROWS).input_key(.., &self.keys);
+        declarer.input_fields(.., &[CHANGE]).input_fields(.., &self.fields);
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let change = &pick(tuple, &names(&[CHANGE]))?[0];

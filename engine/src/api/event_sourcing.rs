@@ -91,7 +91,7 @@ impl Bolt for EventSourced {
         declare(declarer, &[&self.keys, core::slice::from_ref(&self.field)]);
         let event: Vec<&str> = self.keys.iter().map(SmolStr::as_str).collect();
         declarer.named_stream(EVENTS, &[&event[..], &["number", "event"]].concat());
-        declarer.state(SNAPSHOT).state(LATER);
+        declarer.state(SNAPSHOT).state(LATER).input_key(.., &self.keys);
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let (mut number, mut state) = match cx.get(SNAPSHOT) {

@@ -149,6 +149,25 @@ impl Join {
         VersionJoin::new(self)
     }
 
+    /// Declares the inputs, with their keys and fields.
+    fn declare_inputs(&self, declarer: &mut Declarer) {
+        declarer.input_count = Some(match self.with_itself {
+            true => (1, 1, "1, which it joins with itself"),
+            false => (2, 2, "2: first the left input of the join, then the right one"),
+        });
+        let [left, right] = self.inputs.each_ref().map(|input| input.keys.len());
+        if left != right {
+            declarer.refuse(format!(
+                "the keys of its inputs have {left} and {right} fields, so no tuple has a partner: \
+                 give both the same number"
+            ));
+        }
+        for (side, JoinInput { keys, time, fields }) in self.inputs.iter().enumerate() {
+            declarer.input_key(side..=side, keys);
+            declarer.input_fields(side..=side, &[time]).input_fields(side..=side, fields);
+        }
+    }
+
     /// Names of the fields of a row.
     fn names(&self, times: &[&str]) -> Vec<String> {
         let [left, right] = &self.inputs;
@@ -220,6 +239,7 @@ impl Reader {
         let names = self.join.names(&["time"]);
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         declarer.stream(&names).named_stream(LATE, &names);
+        self.join.declare_inputs(declarer);
     }
 }
 

@@ -32,12 +32,16 @@ use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::cell::OnceCell;
 use core::fmt;
 
 use smol_str::SmolStr;
+use stormglass_sim::settings::suggest;
 use stormglass_sim::time::Span;
 
+use crate::api::component::ComponentError;
 use crate::api::value::Value;
+use crate::api::window::wrong_value;
 
 mod automaton;
 mod bolt;
@@ -117,26 +121,67 @@ pub struct Candidate<'a> {
     row: &'a [Value],
     path: &'a [(usize, i64)],
     held: &'a [Held],
+    /// The first mistake of a condition. It becomes the error of the bolt.
+    mistake: &'a OnceCell<ComponentError>,
 }
 
 impl Candidate<'_> {
-    /// A field of the event; null if [`Pattern::detect`] does not name it.
+    /// A field of the event. The bolt fails if [`Pattern::detect`] does not name it.
     pub fn get(&self, field: &str) -> &Value {
-        self.plan.value(self.row, field)
+        self.value(self.row, field)
     }
-    /// An integer field of the event, or 0.
+    /// An integer field of the event; 0 if it is null. The bolt fails on other values.
     pub fn int(&self, field: &str) -> i64 {
-        self.get(field).as_int().unwrap_or(0)
+        let rule = "a condition of the pattern reads it with `int` (there are `float` and `get`)";
+        self.number(field, rule, Value::as_int)
+    }
+    /// A field of the event with an integer or a float; 0 if it is null. The bolt fails on other
+    /// values.
+    pub fn float(&self, field: &str) -> f64 {
+        let read = |value: &Value| value.as_float().or(value.as_int().map(|number| number as f64));
+        self.number(field, "a condition of the pattern reads it with `float`", read)
     }
     /// The event's time.
     pub fn time(&self) -> i64 {
         self.time
     }
-    /// A field of the events that a stage of the partial match has taken, in order.
+    /// A field of the events that a stage of the partial match has taken, in order. The bolt fails
+    /// if the pattern has no such stage.
     pub fn taken(&self, stage: &str, field: &str) -> impl Iterator<Item = &Value> {
+        let stages = || self.plan.stages.iter().map(|of| of.name.as_str());
+        if stages().all(|name| name != stage) {
+            let help = suggest(stage, stages(), "stages");
+            self.fail(format!("a condition of the pattern reads stage `{stage}`: {help}"));
+        }
         let events = self.path.iter().filter(move |(at, _)| self.plan.stages[*at].name == stage);
         let held = events.filter_map(|(_, event)| self.held.iter().find(|of| of.number == *event));
-        held.map(move |of| self.plan.value(matcher::list(&of.row), field))
+        held.map(move |of| self.value(matcher::list(&of.row), field))
+    }
+
+    fn value<'v>(&self, row: &'v [Value], field: &str) -> &'v Value {
+        let at = self.plan.fields.iter().position(|name| name == field);
+        at.and_then(|at| row.get(at)).unwrap_or_else(|| {
+            self.fail(format!(
+                "a condition of the pattern reads field `{field}`, but events have only the fields \
+                 that `detect` names ({}): add it there",
+                self.plan.fields.join(", ")
+            ));
+            &Value::Null
+        })
+    }
+
+    fn number<T: Default>(&self, field: &str, rule: &str, read: impl Fn(&Value) -> Option<T>) -> T {
+        let value = self.get(field);
+        read(value).unwrap_or_else(|| {
+            if *value != Value::Null {
+                self.fail(wrong_value(field, value, rule).0);
+            }
+            T::default()
+        })
+    }
+
+    fn fail(&self, message: String) {
+        self.mistake.get_or_init(|| ComponentError(message));
     }
 }
 
@@ -150,13 +195,6 @@ struct Plan {
     fields: Vec<SmolStr>,
     /// Events of one time come in the order of their values.
     sorted: bool,
-}
-
-impl Plan {
-    fn value<'a>(&self, row: &'a [Value], field: &str) -> &'a Value {
-        let at = self.fields.iter().position(|name| name == field);
-        at.and_then(|at| row.get(at)).unwrap_or(&Value::Null)
-    }
 }
 
 /// Stages that the events of a key go through, one after the other.

@@ -2,6 +2,7 @@
 
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::ops::{Bound, RangeBounds};
 
 use smol_str::{SmolStr, format_smolstr};
 
@@ -40,7 +41,17 @@ pub struct Stream {
     pub direct: bool,
 }
 
-/// Declares the output streams and states of a component.
+/// Fields that a bolt reads from some of its inputs.
+#[derive(Clone, Debug)]
+pub(crate) struct Requirement {
+    /// Numbers of the inputs.
+    pub(crate) inputs: (Bound<usize>, Bound<usize>),
+    pub(crate) fields: Vec<SmolStr>,
+    /// Whether the inputs must be grouped by exactly these fields.
+    pub(crate) is_key: bool,
+}
+
+/// Declares the output streams and states of a component, and what it requires of its inputs.
 #[derive(Clone, Debug, Default)]
 pub struct Declarer {
     pub(crate) streams: Vec<Stream>,
@@ -54,6 +65,9 @@ pub struct Declarer {
     pub(crate) reads: Vec<(SmolStr, Vec<SmolStr>)>,
     /// Components whose state is written, likewise.
     pub(crate) writes: Vec<(SmolStr, Vec<SmolStr>)>,
+    pub(crate) requirements: Vec<Requirement>,
+    /// Minimum and maximum number of inputs, and what they are.
+    pub(crate) input_count: Option<(usize, usize, &'static str)>,
     pub(crate) mistake: Option<String>,
 }
 
@@ -126,6 +140,37 @@ impl Declarer {
         self.writes.push((SmolStr::new(component), key.iter().map(SmolStr::new).collect()));
         let fields: Vec<&str> = key.iter().copied().chain(["state", "value"]).collect();
         self.named_stream(&writes_to(component), &fields)
+    }
+
+    /// Declares that the bolt reads these fields from some inputs: `..` stands for all, `1..` for
+    /// all but the first subscription. Building the topology fails if an input lacks a field.
+    pub fn input_fields(
+        &mut self,
+        inputs: impl RangeBounds<usize>,
+        fields: &[impl AsRef<str>],
+    ) -> &mut Self {
+        self.require(&inputs, fields, false)
+    }
+    /// Declares that these fields are the key of the bolt's state. Building the topology fails if
+    /// one of these inputs is grouped by other fields, or by the same in another order.
+    pub fn input_key(
+        &mut self,
+        inputs: impl RangeBounds<usize>,
+        key: &[impl AsRef<str>],
+    ) -> &mut Self {
+        self.require(&inputs, key, true)
+    }
+
+    fn require(
+        &mut self,
+        inputs: &impl RangeBounds<usize>,
+        fields: &[impl AsRef<str>],
+        is_key: bool,
+    ) -> &mut Self {
+        let inputs = (inputs.start_bound().cloned(), inputs.end_bound().cloned());
+        let fields = fields.iter().map(SmolStr::new).collect();
+        self.requirements.push(Requirement { inputs, fields, is_key });
+        self
     }
 
     /// Declares that the component cannot work as it was made, and why. Building the topology

@@ -49,6 +49,7 @@ use crate::api::tuple::Tuple;
 use crate::api::value::Value;
 
 mod aggregates;
+mod sum;
 #[cfg(test)]
 mod tests;
 
@@ -190,9 +191,9 @@ impl Window {
         self.evictor = Some(evictor);
         self
     }
-    /// A bolt that aggregates a field of the tuples in each window; a field that they do not have
-    /// is null. `keys` are the fields by which its input is grouped, `time` the one with the event
-    /// time; in processing time it is ignored.
+    /// A bolt that aggregates a field of the tuples in each window. The result is called like the
+    /// field; [`COUNT`] reads none, and takes any name. `keys` are the fields by which its input is
+    /// grouped, `time` the one with the event time; in processing time it is ignored.
     pub fn aggregate(
         self,
         keys: &[&str],
@@ -200,7 +201,7 @@ impl Window {
         (field, aggregate): (&str, &'static dyn Aggregate),
     ) -> WindowBolt {
         let keys = keys.iter().map(SmolStr::new).collect();
-        let (time, field, places) = (SmolStr::new(time), SmolStr::new(field), None);
+        let (time, field, places) = (SmolStr::new(time), SmolStr::new(field), Vec::new());
         WindowBolt { windows: OpenWindows { window: self, aggregate }, keys, time, field, places }
     }
 
@@ -221,15 +222,26 @@ impl Window {
 
     /// How long a session lasts after a tuple, in milliseconds.
     #[inline]
-    pub(super) fn gap(&self, tuple: &Tuple<'_>) -> i64 {
-        match &self.assigner {
+    pub(super) fn gap(&self, tuple: &Tuple<'_>) -> Result<i64, ComponentError> {
+        Ok(match &self.assigner {
             Assigner::Session(SessionGap::Fixed(gap)) => gap.as_millis(),
-            Assigner::Session(SessionGap::Field(name, unit)) => tuple
-                .get(name)
-                .and_then(Value::as_int)
-                .unwrap_or(0)
-                .saturating_mul(unit.as_millis()),
+            Assigner::Session(SessionGap::Field(name, unit)) => {
+                let value = &tuple.values[place(tuple.fields, name)?];
+                let wrong = || wrong_value(name, value, "the gap of a session is an integer");
+                value.as_int().ok_or_else(wrong)?.saturating_mul(unit.as_millis())
+            }
             _ => 0,
+        })
+    }
+
+    /// Why no tuple would ever give a result, if that is so.
+    fn mistake(&self) -> Option<&'static str> {
+        match (&self.assigner, self.trigger) {
+            (Assigner::Sliding { size, slide, .. }, _) if *size < 1 || *slide < 1 => {
+                Some("the size and the slide of its windows must be at least `Span::millis(1)`")
+            }
+            (_, WindowTrigger::Count(..=0)) => Some("its windows must count at least 1 tuple"),
+            _ => None,
         }
     }
 
@@ -260,8 +272,8 @@ pub struct WindowBolt {
     keys: Vec<SmolStr>,
     time: SmolStr,
     field: SmolStr,
-    /// Looked up at the first tuple.
-    places: Option<Arc<FieldPlaces>>,
+    /// By input; looked up at its first tuple.
+    places: Vec<Option<Arc<FieldPlaces>>>,
 }
 
 /// Where a window's fields are in the tuples.
@@ -497,6 +509,12 @@ impl OpenWindows {
     /// Declares the state and the timers.
     pub(super) fn declare(&self, declarer: &mut Declarer) {
         declarer.cell(OPEN);
+        if let Some(mistake) = self.window.mistake() {
+            declarer.refuse(mistake);
+        }
+        if let Assigner::Session(SessionGap::Field(name, _)) = &self.window.assigner {
+            declarer.input_fields(.., &[name]);
+        }
         match self.window.domain {
             TimeDomain::Event => declarer.timers(),
             TimeDomain::Processing => declarer.processing_timers(),
@@ -591,8 +609,20 @@ impl OpenWindows {
 /// The event time in a field.
 #[inline]
 pub(super) fn event_time(value: &Value, name: &str) -> Result<i64, ComponentError> {
-    let wrong = || ComponentError(format!("field `{name}` is no time: {value}"));
-    value.as_int().ok_or_else(wrong)
+    let rule = "an event time is an integer, in milliseconds since 1970";
+    value.as_int().ok_or_else(|| wrong_value(name, value, rule))
+}
+
+/// Checks the value of a field before it is aggregated.
+#[inline]
+pub(super) fn aggregated(value: &Value, name: &str, by: &dyn Aggregate) -> Outcome {
+    by.check(value).map_err(|rule| wrong_value(name, value, rule))
+}
+
+/// The error for a value that breaks a rule of a ready-made bolt.
+#[cold]
+pub(super) fn wrong_value(name: &str, value: &Value, rule: &str) -> ComponentError {
+    ComponentError(format!("field `{name}` is {value}, but {rule}: convert it where it is emitted"))
 }
 
 /// The place of a field in the tuples of an input.
@@ -608,9 +638,10 @@ fn emit(mut row: Vec<Value>, result: Value, cx: &mut dyn BoltContext) {
 }
 
 impl WindowBolt {
-    /// Finds the fields, once.
-    fn places(&mut self, fields: &Fields) -> Result<Arc<FieldPlaces>, ComponentError> {
-        if let Some(places) = &self.places {
+    /// Finds the fields, once for each input.
+    fn places(&mut self, tuple: &Tuple<'_>) -> Result<Arc<FieldPlaces>, ComponentError> {
+        let Tuple { fields, input, .. } = *tuple;
+        if let Some(Some(places)) = self.places.get(input) {
             return Ok(Arc::clone(places));
         }
         let find = |name: &SmolStr| place(fields, name);
@@ -621,7 +652,8 @@ impl WindowBolt {
             TimeDomain::Processing => 0,
         };
         let field = fields.index_of(&self.field);
-        Ok(Arc::clone(self.places.insert(Arc::new(FieldPlaces { keys, time, field }))))
+        self.places.resize(self.places.len().max(input + 1), None);
+        Ok(Arc::clone(self.places[input].insert(Arc::new(FieldPlaces { keys, time, field }))))
     }
 }
 
@@ -652,15 +684,23 @@ impl Bolt for WindowBolt {
         let late = [&fields[..], &["time", &self.field]].concat();
         fields.extend(["window_start", "window_end", "window_time", &self.field]);
         declarer.stream(&fields).named_stream(LATE, &late);
+        declarer.input_key(.., &self.keys);
+        if self.windows.window.domain == TimeDomain::Event {
+            declarer.input_fields(.., &[&self.time]);
+        }
+        if self.windows.aggregate.reads_values() {
+            declarer.input_fields(.., &[&self.field]);
+        }
         self.windows.declare(declarer);
     }
 
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let places = self.places(tuple.fields)?;
+        let places = self.places(tuple)?;
         let FieldPlaces { keys, time, field } = &*places;
         let (time, now) = self.windows.time((&tuple.values[*time], &self.time), cx)?;
         let item = field.map_or(&Value::Null, |at| &tuple.values[at]);
-        let gap = self.windows.window.gap(tuple);
+        aggregated(item, &self.field, self.windows.aggregate)?;
+        let gap = self.windows.window.gap(tuple)?;
         let (counts, effects) = self.windows.insert((time, item), gap, now, cx);
         if counts && effects.is_none() {
             return Ok(());

@@ -7,6 +7,7 @@ mod comparisons;
 mod explain;
 mod exports;
 mod html;
+mod mistakes;
 mod new;
 mod pages;
 mod panics;

@@ -26,9 +26,6 @@ fn a_transformation_gives_any_number_of_tuples() {
     let mut task = BoltHarness::new(Transform::map(&["length"], length), &["line"], &["line"]);
     task.execute(0, &["to be".into()]).unwrap();
     assert_eq!(rows(&mut task), "[5]");
-    let missing = Transform::filter(&["word"], |_| true);
-    let error = BoltHarness::new(missing, &["line"], &["line"]).execute(0, &["to".into()]);
-    assert_eq!(error.unwrap_err().0, "its input has no field `word`");
 }
 
 #[test]

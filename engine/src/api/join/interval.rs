@@ -55,6 +55,13 @@ impl Bolt for IntervalJoin {
         self.reader.declare(declarer);
         TUPLES.into_iter().for_each(|cell| _ = declarer.cell(cell));
         declarer.timers();
+        if let [(from, to), _] = self.partner
+            && from > to
+        {
+            declarer.refuse(alloc::format!(
+                "no tuple has a partner in `between({from}, {to})`: name the lower bound first"
+            ));
+        }
     }
 
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {

@@ -41,6 +41,7 @@ impl Bolt for TableJoin {
     fn declare(&self, declarer: &mut Declarer) {
         let names = self.reader.join.names(&["time"]);
         declarer.stream(&names.iter().map(|name| name.as_str()).collect::<Vec<_>>());
+        self.reader.join.declare_inputs(declarer);
         declarer.state(ROWS[0]).state(ROWS[1]);
         if !self.both && self.reader.join.kind.keeps(1) {
             refuse(self.reader.join.kind, declarer);

@@ -66,6 +66,7 @@ impl Bolt for WindowJoin {
             names.extend(["left".into(), "right".into()]);
         }
         declarer.stream(&names.iter().map(|name| name.as_str()).collect::<Vec<_>>());
+        self.reader.join.declare_inputs(declarer);
         self.windows.declare(declarer);
     }
 
@@ -75,7 +76,7 @@ impl Bolt for WindowJoin {
             let name = &self.reader.join.inputs[side].time;
             let (time, now) = self.windows.time((&Value::Int(one.time), name), cx)?;
             let item = Value::List(Arc::new([Value::Int(side as i64), one.fields].into()));
-            let gap = self.windows.window.gap(tuple);
+            let gap = self.windows.window.gap(tuple)?;
             let (_, effects) = self.windows.insert((time, &item), gap, now, cx);
             let emit = |head: Vec<Value>, all, cx: &mut dyn BoltContext| self.emit(&head, &all, cx);
             self.windows.conclude(effects, &one.key, cx, emit);

@@ -24,8 +24,8 @@ pub struct PatternBolt {
     mistake: Option<String>,
     keys: Vec<SmolStr>,
     time: SmolStr,
-    /// Where key, time and fields are in the tuples, looked up at the first one.
-    places: Vec<usize>,
+    /// Where key, time and fields are in the tuples, by input; looked up at its first one.
+    places: Vec<Vec<usize>>,
 }
 
 /// Events of a key that the watermark has not reached: time and fields of each, by time.
@@ -82,15 +82,19 @@ impl Bolt for PatternBolt {
         let late: Vec<&str> = keys.iter().copied().chain(["time"]).chain(fields).collect();
         declarer.stream(&found).named_stream(TIMED_OUT, &found).named_stream(LATE, &late);
         declarer.cell(WAITING).cell(MATCHES).timers();
+        declarer.input_key(.., &self.keys).input_fields(.., &[&self.time]);
+        declarer.input_fields(.., &self.plan.fields);
     }
 
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        if self.places.is_empty() {
+        self.places.resize(self.places.len().max(tuple.input + 1), Vec::new());
+        let places = &mut self.places[tuple.input];
+        if places.is_empty() {
             let names = self.keys.iter().chain([&self.time]).chain(&self.plan.fields);
-            self.places = names.map(|name| place(tuple.fields, name)).collect::<Result<_, _>>()?;
+            *places = names.map(|name| place(tuple.fields, name)).collect::<Result<_, _>>()?;
         }
         let value = |at: &usize| tuple.values[*at].clone();
-        let (keys, places) = self.places.split_at(self.keys.len());
+        let (keys, places) = places.split_at(self.keys.len());
         let time = event_time(&tuple.values[places[0]], &self.time)?;
         if time <= cx.watermark() {
             let late: Vec<Value> = keys.iter().chain(places).map(value).collect();
@@ -137,7 +141,7 @@ impl Bolt for PatternBolt {
                 self.emit(matcher.advance(&plan, time), time, timer.key, cx);
             }
             last = Some(time);
-            let (found, begun) = matcher.take(&plan, time, &event[1]);
+            let (found, begun) = matcher.take(&plan, time, &event[1])?;
             begins |= begun;
             if let Some(within) = plan.automaton.within.filter(|_| begins) {
                 cx.set_timer(time.saturating_add(within));

@@ -2,9 +2,11 @@
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::cell::OnceCell;
 
 use super::automaton::{Automaton, Kind};
 use super::{Candidate, Plan, Skip};
+use crate::api::component::ComponentError;
 use crate::api::value::Value;
 
 /// An event that a partial match holds.
@@ -147,12 +149,19 @@ impl Matcher {
     }
 
     /// An event comes, with its time. Gives back the matches, and whether a new one has begun.
-    pub(super) fn take(&mut self, plan: &Plan, time: i64, row: &Value) -> (Vec<Found>, bool) {
+    /// Fails if a condition reads an unknown field or stage, or a value as another type.
+    pub(super) fn take(
+        &mut self,
+        plan: &Plan,
+        time: i64,
+        row: &Value,
+    ) -> Result<(Vec<Found>, bool), ComponentError> {
+        let mistake = OnceCell::new();
         let number = self.events.last().map_or(0, |last| last.number + 1);
         let (mut partial, mut complete, mut begins) = (Queue::default(), Queue::default(), false);
         for one in &self.partial.0 {
             let (path, held, row) = (&one.path[..], &self.events[..], list(row));
-            let candidate = Candidate { plan, time, row, path, held };
+            let candidate = Candidate { plan, time, row, path, held, mistake: &mistake };
             let holds = |stage: usize, ends: bool| {
                 let stage = &plan.stages[stage];
                 let test = if ends { stage.until.as_ref() } else { Some(&stage.test) };
@@ -176,7 +185,7 @@ impl Matcher {
             }
         }
         self.events.push(Held { number, time, row: row.clone() });
-        (self.conclude(partial, complete, plan), begins)
+        mistake.into_inner().map_or(Ok((self.conclude(partial, complete, plan), begins)), Err)
     }
 
     /// No event before this time comes any more. Gives back what is complete then, and what has

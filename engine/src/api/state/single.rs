@@ -42,6 +42,17 @@ pub trait Aggregate: fmt::Debug + Sync {
     fn merge(&self, accumulator: &mut Value, other: &Value);
     /// Computes the result.
     fn result(&self, accumulator: &Value) -> Value;
+    /// Whether it looks at the values. If not, as with a count, tuples need not have its field.
+    fn reads_values(&self) -> bool {
+        true
+    }
+    /// Checks a value before a ready-made bolt adds it.
+    ///
+    /// # Errors
+    /// The rule that the value breaks, such as "SUM adds numbers".
+    fn check(&self, _item: &Value) -> Result<(), &'static str> {
+        Ok(())
+    }
 }
 
 /// Implements a user-defined state.

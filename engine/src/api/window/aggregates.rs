@@ -2,19 +2,25 @@
 
 use alloc::sync::Arc;
 
+use super::sum;
 use crate::api::state::Aggregate;
 use crate::api::value::Value;
 
 /// The number of tuples.
 pub const COUNT: &dyn Aggregate = &Count;
-/// The sum of integers.
+/// The sum of numbers; nulls are left out. It is an integer if all numbers are and the sum fits,
+/// otherwise the float nearest to the exact sum. So it does not depend on the order of additions.
 pub const SUM: &dyn Aggregate = &Sum;
-/// The mean of integers.
+/// The mean of numbers, a float; nulls are left out, and the mean of none is null.
 pub const AVERAGE: &dyn Aggregate = &Average;
 /// All values, in the order in which they came.
 pub const COLLECT: &dyn Aggregate = &Collect;
-/// The number of different values.
+/// The number of different values. Null is one of them.
 pub const DISTINCT: &dyn Aggregate = &Distinct;
+
+fn is_number(item: &Value) -> bool {
+    matches!(item, Value::Int(_) | Value::Float(_) | Value::Null)
+}
 
 #[derive(Debug)]
 struct Count;
@@ -32,6 +38,9 @@ impl Aggregate for Count {
     fn result(&self, count: &Value) -> Value {
         count.clone()
     }
+    fn reads_values(&self) -> bool {
+        false
+    }
 }
 
 #[derive(Debug)]
@@ -42,14 +51,16 @@ impl Aggregate for Sum {
         Value::Int(0)
     }
     fn add(&self, sum: &mut Value, item: &Value) {
-        let both = (sum.as_int().unwrap_or(0), item.as_int().unwrap_or(0));
-        *sum = Value::Int(both.0.saturating_add(both.1));
+        sum::add(sum, item);
     }
     fn merge(&self, sum: &mut Value, other: &Value) {
-        self.add(sum, other);
+        sum::merge(sum, other);
     }
     fn result(&self, sum: &Value) -> Value {
-        sum.clone()
+        sum::result(sum)
+    }
+    fn check(&self, item: &Value) -> Result<(), &'static str> {
+        is_number(item).then_some(()).ok_or("SUM adds integers and floats")
     }
 }
 
@@ -63,6 +74,7 @@ impl Aggregate for Average {
     }
     fn add(&self, both: &mut Value, item: &Value) {
         if let Value::List(both) = both
+            && *item != Value::Null
             && let [sum, count] = &mut Arc::make_mut(both)[..]
         {
             SUM.add(sum, item);
@@ -79,8 +91,14 @@ impl Aggregate for Average {
     }
     fn result(&self, both: &Value) -> Value {
         let Value::List(both) = both else { return Value::Null };
-        let number = |place: usize| both[place].as_int().unwrap_or(0) as f64;
-        Value::Float(number(0) / number(1))
+        match (sum::result(&both[0]), both[1].as_int().unwrap_or(0)) {
+            (_, 0) => Value::Null,
+            (Value::Int(sum), count) => Value::Float(sum as f64 / count as f64),
+            (sum, count) => Value::Float(sum.as_float().unwrap_or(f64::NAN) / count as f64),
+        }
+    }
+    fn check(&self, item: &Value) -> Result<(), &'static str> {
+        is_number(item).then_some(()).ok_or("AVERAGE takes integers and floats")
     }
 }
 

@@ -12,7 +12,7 @@ fn views(window: Window) -> BoltHarness {
 fn a_tuple_without_a_time_is_an_error_that_names_the_field() {
     let mut task = views(Window::tumbling(Span::secs(1)));
     let error = task.execute(0, &["home".into(), "soon".into()]).unwrap_err();
-    assert_eq!(error.0, "field `time` is no time: \"soon\"");
+    assert!(error.0.starts_with("field `time` is \"soon\", but an event time is an integer"));
 }
 
 #[test]
@@ -51,4 +51,61 @@ fn a_closed_window_opens_again_when_event_time_is_lost() {
     let kept = second.retention(Span::secs(1));
     assert_eq!(reopened(kept.clone()), [], "it has given out its result");
     assert_eq!(reopened(kept.trigger(WindowTrigger::Count(1))), [2.into(), 3.into()]);
+}
+
+fn sum_of(numbers: impl IntoIterator<Item = Value>) -> Value {
+    let mut sum = SUM.create();
+    numbers.into_iter().for_each(|number| SUM.add(&mut sum, &number));
+    sum
+}
+
+#[test]
+fn a_sum_is_exact_and_rounded_once() {
+    let (max, tiny) = (f64::MAX, f64::from_bits(1));
+    let cases: [(&[Value], Value); 11] = [
+        (&[2.5.into(), 1.into(), Value::Null], 3.5.into()),
+        (&[1e100.into(), 1.0.into(), (-1e100).into()], 1.0.into()),
+        (&[(-0.1).into(), (-0.2).into()], (-0.1 - 0.2).into()),
+        (&[0.5.into(), (-0.5).into()], 0.0.into()),
+        (&[tiny.into(), tiny.into()], (2.0 * tiny).into()),
+        // Half of the last bit, and a little more, far below it.
+        (&[1.0.into(), (f64::EPSILON / 2.0).into(), tiny.into()], (1.0 + f64::EPSILON).into()),
+        (&[max.into(), max.into(), (-max).into()], max.into()),
+        (&[max.into(), max.into()], f64::INFINITY.into()),
+        (&[i64::MAX.into(), 5.into(), (-7).into()], (i64::MAX - 2).into()),
+        (&[i64::MIN.into(), i64::MIN.into()], (2.0 * i64::MIN as f64).into()),
+        (&[1.into(), "2".into()], f64::NAN.into()),
+    ];
+    for (numbers, sum) in cases {
+        assert_eq!(SUM.result(&sum_of(numbers.iter().cloned())), sum, "{numbers:?}");
+    }
+}
+
+#[test]
+fn a_sum_does_not_depend_on_order_or_merges() {
+    let mut bits = 1_u64;
+    let mut next = || {
+        bits = bits.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        f64::from_bits(bits & !(1 << 62) | 0x3c << 56) * 1e9
+    };
+    for _ in 0..200 {
+        // The hardware rounds a sum of two correctly.
+        let (a, b) = (next(), next());
+        assert_eq!(SUM.result(&sum_of([a.into(), b.into()])), (a + b).into());
+    }
+    let numbers: Vec<Value> = (0..200).map(|_| next().into()).collect();
+    let forwards = sum_of(numbers.iter().cloned());
+    assert_eq!(sum_of(numbers.iter().rev().cloned()), forwards);
+    let mut merged = sum_of(numbers[70..].iter().cloned());
+    SUM.merge(&mut merged, &sum_of(numbers[..70].iter().cloned()));
+    assert_eq!(merged, forwards);
+}
+
+#[test]
+fn an_average_leaves_nulls_out() {
+    let mut mean = AVERAGE.create();
+    AVERAGE.add(&mut mean, &Value::Null);
+    assert_eq!(AVERAGE.result(&mean), Value::Null);
+    [1.into(), 2.5.into()].iter().for_each(|number| AVERAGE.add(&mut mean, number));
+    assert_eq!(AVERAGE.result(&mean), 1.75.into());
 }
