@@ -7,3 +7,14 @@ use stormglass::prelude::*;
 fn counts_survive_faults() {
     Simulation::load("scenarios/faults.toml").with(parcels::registry()).holds(0..20);
 }
+
+/// The rows that the sink made visible: each count once, up to the number of scans in the file.
+#[test]
+fn each_scan_is_counted_once() {
+    let run = Simulation::load("scenarios/faults.toml").with(parcels::registry()).run(7);
+    let metz = run.rows("publish").filter(|row| row.text("depot") == "metz");
+    assert_eq!(metz.len(), 196);
+    assert_eq!(metz[195], "metz, 196");
+    // The verdict and all rows. After an intended change: INSTA_UPDATE=always cargo test
+    insta::assert_snapshot!(run.redacted());
+}

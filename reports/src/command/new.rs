@@ -34,11 +34,12 @@ macro_rules! example {
 }
 
 /// Files that are copied, with their paths in the new crate.
-const FILES: [(&str, &str); 7] = [
+const FILES: [(&str, &str); 8] = [
     example!("README.md"),
     example!("src/lib.rs"),
     example!("src/main.rs"),
     example!("tests/faults.rs"),
+    example!("tests/snapshots/faults__each_scan_is_counted_once.snap"),
     example!("scenarios/faults.toml"),
     example!("scenarios/scans.csv"),
     // The versions that Stormglass is tested with, which are downloaded already.
@@ -88,6 +89,9 @@ rust-version = "{rust}"
 [dependencies]
 stormglass = {{ {dependency} }}
 
+[dev-dependencies]
+insta = "1"
+
 # Only the simulator is optimised: tests are fast, and the first build is short.
 [profile.dev.package]
 stormglass-sim.opt-level = 1
@@ -108,6 +112,7 @@ overflow-checks = true
     );
     let renamed = FILES.iter().map(|(path, text)| {
         let text = text
+            .replace(&format!("source: reports/{EXAMPLE}/"), "source: ")
             .replace(&format!("\"{EXAMPLE}\""), &format!("\"{name}\""))
             .replace(&format!("{EXAMPLE}::"), &format!("{crate_name}::"))
             .replace(&format!("# {EXAMPLE}\n"), &format!("# {name}\n"));
