@@ -13,7 +13,7 @@ use crate::api::java;
 use crate::api::keys::KeyGroups;
 use crate::api::topology::{Component, Grouping, Input, Topology};
 use crate::api::value::Value;
-use crate::model::ids::{Generation, StreamId, TaskId};
+use crate::model::ids::{Child, Generation, StreamId, TaskId};
 
 mod choice;
 
@@ -64,6 +64,11 @@ pub struct Router {
     pub stream: StreamId,
     first: u16,
     tasks: u16,
+    /// The subscriber's first subscription to the emitter.
+    input: u16,
+    /// Whether several tasks may get one tuple. Not of watermarks: tasks number what they emit for
+    /// one in turns.
+    copies: bool,
     groups: KeyGroups,
     rule: Rule,
 }
@@ -147,9 +152,22 @@ impl Router {
             stream: input.stream,
             first: to.first_task.0,
             tasks,
+            input: to.inputs.iter().position(|of| of.from == input.from).unwrap_or(0) as u16,
+            copies: matches!(rule, Rule::All | Rule::Custom(_)) && !topology.is_timed(input),
             groups: topology.groups(),
             rule,
         }
+    }
+
+    /// The number that an emission has at a target.
+    pub fn child_at(&self, child: Child, to: TaskId) -> Child {
+        child.via(self.input, if self.copies { to.0 - self.first } else { 0 })
+    }
+
+    /// The same for a tuple of [`Router::route_common`], which has one target.
+    #[inline(always)]
+    pub(crate) fn common_child(&self, child: Child) -> Child {
+        child.via(self.input, 0)
     }
 
     /// Where a tuple goes.

@@ -33,6 +33,7 @@ fn value(fact: Fact, names: &Names<'_>) -> Value {
         Fact::Missing => Value::Null,
         Fact::Word(word, _) => word.into(),
         Fact::Number(n) | Fact::Id(n, _) => n.into(),
+        Fact::Partition(partition) => partition.0.into(),
         Fact::Hex(word) => format!("{word:016x}").into(),
         Fact::Flag(flag) => flag.into(),
         Fact::Duration(span) => span.as_nanos().into(),

@@ -194,6 +194,7 @@ impl Names<'_> {
             Fact::Operation(of) if how == "by" => return self.node(of.client),
             Fact::Operation(of) => of.number.into(),
             Fact::Number(n) | Fact::Hex(n) | Fact::Id(n, _) => *n,
+            Fact::Partition(partition) => partition.0.into(),
             _ => 0,
         };
         match (how, fact) {
@@ -221,6 +222,9 @@ impl Names<'_> {
             Fact::Duration(time) => span(*time),
             Fact::Task(task) => self.task(*task),
             Fact::Component(component) => self.component(*component).to_string(),
+            Fact::Partition(partition) => self.topology.partition_name(*partition),
+            Fact::Record(root) => self.topology.record_name(*root),
+            Fact::Phrase(parts) => parts.iter().map(|part| self.usual(part)).collect(),
             Fact::Processes(all) => {
                 all.iter().map(|node| self.node(*node)).collect::<Vec<_>>().join(" and ")
             }

@@ -75,6 +75,7 @@ pub struct TopologyBuilder {
 pub struct ComponentBuilder {
     name: SmolStr,
     kind: ComponentKind,
+    declared_idempotent: bool,
     parallelism: u16,
     cpu: Span,
     snapshot_cpu: Span,
@@ -201,7 +202,8 @@ impl TopologyBuilder {
     pub fn set_bytes_per_key(&mut self, bytes: Size) {
         self.bytes_per_key = Some(bytes);
     }
-    /// Changes how a sink publishes. Returns false if it does not exist.
+    /// Changes how a sink publishes. Returns false if it does not exist. The meaning of
+    /// [`TopologyBuilder::commutative_outputs`] stays that of the sink as it was added.
     pub fn set_delivery(&mut self, sink: &str, delivery: Delivery) -> bool {
         let mut components = self.components.iter_mut();
         let found = components.find(|c| c.name == sink && matches!(c.kind, ComponentKind::Sink(_)));
@@ -218,6 +220,7 @@ impl TopologyBuilder {
         self.components.push(ComponentBuilder {
             name,
             kind,
+            declared_idempotent: false,
             parallelism,
             cpu: DEFAULT_CPU,
             snapshot_cpu: Span::ZERO,
@@ -301,6 +304,7 @@ impl TopologyBuilder {
             commutative_outputs,
             whole_input: self.whole_input.clone(),
             bytes_per_key,
+            topics: self.topics.clone(),
         })
     }
 }
@@ -447,6 +451,7 @@ impl ComponentBuilder {
                 .misplace("only a sink can be plain, idempotent or aggregating: add a sink");
         };
         *how = delivery;
+        self.declared_idempotent = delivery == Delivery::Idempotent;
         self
     }
 
@@ -603,6 +608,7 @@ impl ComponentBuilder {
             id: ComponentId(at as u16),
             name: self.name.clone(),
             kind: self.kind.clone(),
+            declared_idempotent: self.declared_idempotent,
             parallelism: self.parallelism,
             first_task: TaskId(first),
             default_stream: default_stream.map(|at| StreamId(at as u16)),
@@ -616,6 +622,7 @@ impl ComponentBuilder {
             partitions: 0..0,
             remembers,
             manual_ack,
+            table: declared[at].table,
             reads,
         })
     }

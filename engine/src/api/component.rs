@@ -178,7 +178,7 @@ pub trait BoltContext: Collector {
     /// table the same holds if the consistency levels of writes and look-ups overlap.
     ///
     /// # Panics
-    /// If the cluster has no such table.
+    /// If the cluster has no such table. With [`Declarer::table`], such a scenario is refused.
     fn look_up(&mut self, table: &str, _key: &[Value]) {
         panic!("there is no table here in which a row of `{table}` could be looked up")
     }

@@ -51,6 +51,20 @@ pub(crate) struct Requirement {
     pub(crate) is_key: bool,
 }
 
+/// How a bolt uses the tables that sinks write.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TableAccess {
+    /// Not at all.
+    #[default]
+    None,
+    /// With [`BoltContext::look_up`](crate::api::component::BoltContext::look_up), which needs a
+    /// database or a distributed table.
+    LookUps,
+    /// With [`BoltContext::update_table`](crate::api::component::BoltContext::update_table), too,
+    /// which needs a distributed table.
+    Updates,
+}
+
 /// Declares the output streams and states of a component, and what it requires of its inputs.
 #[derive(Clone, Debug, Default)]
 pub struct Declarer {
@@ -68,6 +82,7 @@ pub struct Declarer {
     pub(crate) requirements: Vec<Requirement>,
     /// Minimum and maximum number of inputs, and what they are.
     pub(crate) input_count: Option<(usize, usize, &'static str)>,
+    pub(crate) table: TableAccess,
     pub(crate) mistake: Option<String>,
 }
 
@@ -123,6 +138,12 @@ impl Declarer {
     /// needs acking; a checkpoint does not wait for such tuples.
     pub fn manual_ack(&mut self) -> &mut Self {
         self.manual_ack = true;
+        self
+    }
+    /// Declares that the bolt uses a table. A scenario that has none is then refused before it
+    /// runs.
+    pub fn table(&mut self, access: TableAccess) -> &mut Self {
+        self.table = self.table.max(access);
         self
     }
     /// Declares that the bolt reads the state that another component has under the key made of

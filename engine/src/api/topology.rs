@@ -58,10 +58,10 @@ use crate::api::cell::Cell;
 use crate::api::component::{Bolt, CustomStreamGrouping, Record, Spout};
 use crate::api::foreign::ForeignRead;
 use crate::api::keys::KeyGroups;
-use crate::api::stream::Stream;
+use crate::api::stream::{Stream, TableAccess};
 use crate::api::time::Timing;
 use crate::api::value::Value;
-use crate::model::ids::{ComponentId, Partition, StreamId, TaskId};
+use crate::model::ids::{ComponentId, Partition, Root, StreamId, TaskId};
 
 #[cfg(test)]
 mod tests;
@@ -171,6 +171,8 @@ pub struct Component {
     pub name: SmolStr,
     /// Kind, with the value that was given to the topology builder.
     pub kind: ComponentKind,
+    /// Whether it was added as an idempotent sink, whatever kind a scenario has given it since.
+    pub declared_idempotent: bool,
     /// Number of tasks.
     pub parallelism: u16,
     /// First task; the others follow in order.
@@ -198,6 +200,8 @@ pub struct Component {
     pub remembers: bool,
     /// Whether a bolt acks its tuples by itself.
     pub manual_ack: bool,
+    /// How a bolt uses tables.
+    pub table: TableAccess,
     /// State of other components that a bolt reads.
     pub reads: Vec<ForeignRead>,
 }
@@ -268,6 +272,8 @@ pub struct Topology {
     pub(super) commutative_outputs: bool,
     pub(super) whole_input: Option<Arc<dyn WholeInput>>,
     pub(super) bytes_per_key: Option<Size>,
+    /// Name and number of partitions of each topic, in the order of their partitions.
+    pub(super) topics: Vec<(SmolStr, u16)>,
 }
 
 impl Topology {
@@ -349,6 +355,25 @@ impl Topology {
             (task * u32::from(self.groups.count)).div_ceil(u32::from(parallelism)) as u16
         };
         bound(u32::from(index))..bound(u32::from(index) + 1)
+    }
+    /// Name of a partition: `p1`. If there are several topics it is counted within its own, and
+    /// named with it: `payments/p0`.
+    pub fn partition_name(&self, partition: Partition) -> String {
+        let mut number = partition.0;
+        for (topic, partitions) in self.topics.iter().filter(|_| self.topics.len() > 1) {
+            match number.checked_sub(*partitions) {
+                Some(rest) => number = rest,
+                None => return alloc::format!("{topic}/{}", Partition(number)),
+            }
+        }
+        partition.to_string()
+    }
+    /// Name of a record: its partition and its offset, such as `p1@7` or `payments/p0@7`.
+    pub fn record_name(&self, root: Root) -> String {
+        match root.is_timer() {
+            true => root.to_string(),
+            false => alloc::format!("{}@{}", self.partition_name(root.partition()), root.offset()),
+        }
     }
     /// Name of a task, such as `count[2]`. The index starts at 0.
     pub fn task_name(&self, task: TaskId) -> String {

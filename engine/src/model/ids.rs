@@ -112,6 +112,14 @@ impl Child {
     pub const fn step(self, index: u32) -> Child {
         Child(self.0.wrapping_mul(0x9e37_79b1).wrapping_add(index).wrapping_add(1))
     }
+    /// The number of this tuple at a subscriber, so that tuples of one record which reach a
+    /// component by different paths differ. `input` is the subscriber's first subscription to the
+    /// emitter; `copy` is the index of the receiving task if several may get the tuple, else 0.
+    #[inline(always)]
+    pub const fn via(self, input: u16, copy: u16) -> Child {
+        let input = (input as u32).wrapping_mul(0x85eb_ca6b);
+        Child(self.0.wrapping_add(input).wrapping_add((copy as u32).wrapping_mul(0xc2b2_ae35)))
+    }
 }
 
 /// A record of the input log, packed: 16 bits of partition, 48 bits of offset.

@@ -79,6 +79,10 @@ pub enum Fact {
     Duration(Span),
     Task(TaskId),
     Component(ComponentId),
+    Partition(Partition),
+    Record(Root),
+    /// Parts of a text, in order.
+    Phrase(Vec<Fact>),
     Processes(Vec<NodeId>),
     Replica(ReplicaId),
     Operation(OperationId),
@@ -105,8 +109,8 @@ facts! {
     CheckpointId: "checkpoint", |of| Fact::Id(of.0.into(), of.to_string());
     Txid: "transaction", |of| Fact::Id(of.0.into(), of.to_string());
     KeyGroup: "group", |of| Fact::Id(of.0.into(), of.to_string());
-    Partition: "partition", |of| Fact::Id(of.0.into(), of.to_string());
-    Root: "record", |of| Fact::Text(of.to_string());
+    Partition: "partition", |of| Fact::Partition(*of);
+    Root: "record", |of| Fact::Record(*of);
     Child: "place", |of| Fact::Number(of.0.into());
     Hex: "print", |of| Fact::Hex(of.0);
     u64: "number", |of| Fact::Number(*of);

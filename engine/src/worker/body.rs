@@ -82,6 +82,7 @@ impl Body {
                     key: Key::new(),
                     armed: None,
                     rung: 0,
+                    ended: false,
                     found: alloc::vec::Vec::new(),
                     reads: (!component.reads.is_empty()).then(Box::default),
                 }))

@@ -39,6 +39,9 @@ pub(crate) struct BoltTask {
     pub(crate) armed: Option<i64>,
     /// How often such timers were called in this generation.
     pub(crate) rung: u32,
+    /// Whether it has taken its part of a savepoint that ends the job. Its timers are in that
+    /// savepoint, and are called by the job that starts from it.
+    pub(crate) ended: bool,
     /// Rows that were looked up, and that the bolt has not been given.
     pub(crate) found: Vec<Arc<LookUpAnswer>>,
     /// What it reads of other components, if it does.

@@ -268,7 +268,7 @@ impl Outbox {
             && router.stream == stream
             && let Some((index, hash)) = router.route_common(values)
         {
-            let (arity, tree) = (values.len() as u16, self.tree);
+            let (child, arity, tree) = (router.common_child(child), values.len() as u16, self.tree);
             return self.add(index, Head { root, child, hash, stream, arity, tree }, values);
         }
         self.emit_to_each(root, child, stream, values, env);
@@ -291,22 +291,23 @@ impl Outbox {
                 continue;
             }
             match router.route(values) {
-                Route::One(to, hash) => self.add_for(to, Head { hash, ..head }, values),
+                Route::One(to, hash) => self.add_for((at, to), Head { hash, ..head }, values),
                 Route::Drawn(to, index) => {
-                    self.add_for(to, head, values);
+                    self.add_for((at, to), head, values);
                     let (task, generation, word) = (self.task, self.generation, index.into());
                     env.note(Observation::Answered { task, generation, word });
                 }
                 Route::Several(targets) => {
-                    targets.into_iter().for_each(|to| self.add_for(to, head, values));
+                    targets.into_iter().for_each(|to| self.add_for((at, to), head, values));
                 }
             }
         }
     }
 
-    /// Adds a tuple to the open batch for a task.
+    /// Adds a tuple to the open batch for a task, which the router at this position has chosen.
     #[inline(never)]
-    fn add_for(&mut self, to: TaskId, head: Head, values: &[Value]) {
+    fn add_for(&mut self, (router, to): (usize, TaskId), head: Head, values: &[Value]) {
+        let head = Head { child: self.routers[router].child_at(head.child, to), ..head };
         self.add(self.channel_to[usize::from(to.0) - 1], head, values);
     }
 
@@ -342,10 +343,10 @@ impl Outbox {
         child: Child,
         values: &[Value],
     ) {
-        let takes = |router: &&Router| router.stream == stream && router.takes_direct(to);
+        let takes = |router: &Router| router.stream == stream && router.takes_direct(to);
         let (arity, tree) = (values.len() as u16, self.tree);
-        for _ in 0..self.routers.iter().filter(takes).count() {
-            self.add_for(to, Head { root, child, hash: 0, stream, arity, tree }, values);
+        if let Some(at) = self.routers.iter().position(takes) {
+            self.add_for((at, to), Head { root, child, hash: 0, stream, arity, tree }, values);
         }
     }
 

@@ -128,8 +128,10 @@ impl Source {
         }
     }
 
-    /// Answers and timers that `before` awaited are still to come.
+    /// Takes the place of `before`: answers and timers that it awaited are still to come, and an
+    /// inactive topology stays inactive.
     pub(crate) fn awaits_as(&mut self, before: &Source) {
+        self.inactive = before.inactive;
         (self.fetching, self.resting) = (before.fetching, before.resting);
     }
 

@@ -191,6 +191,9 @@ impl Task {
     pub(crate) fn ring(&mut self, env: &mut Env) -> Result<(), Failed> {
         let may_execute = env.running && self.may_execute(env);
         let Body { id, role: Role::Bolt(bolt), outbox, .. } = &mut self.body else { return Ok(()) };
+        if bolt.ended {
+            return Ok(());
+        }
         bolt.armed = None;
         if may_execute {
             let cluster = env.cluster;

@@ -11,14 +11,15 @@ impl Names<'_> {
     /// What a checker found.
     pub fn finding(&self, finding: &Finding) -> String {
         let task = |id| self.task(id);
+        let record = |root| self.topology.record_name(root);
         match finding {
             Finding::RecordsWithoutEffect { component, records, first } => {
                 let verb = if self.is_sink(*component) { "published" } else { "processed" };
-                let mut named: Vec<String> = first.iter().map(ToString::to_string).collect();
+                let mut named: Vec<String> = first.iter().map(|root| record(*root)).collect();
                 let more = records.saturating_sub(first.len() as u64);
                 named.extend((more > 0).then(|| format!("{} more", count(more))));
                 format!(
-                    "{} never {verb} {} that completed checkpoints cover: {}",
+                    "{} never {verb} {} that will not be read again: {}",
                     self.component(*component),
                     plural(*records, "record"),
                     named.join(", ")
@@ -71,7 +72,9 @@ impl Names<'_> {
             }
             Finding::Panicked { message, event, seed, executing } => {
                 let place = match executing {
-                    Some((by, root)) => format!("{} panicked while executing {root}", task(*by)),
+                    Some((by, root)) => {
+                        format!("{} panicked while executing {}", task(*by), record(*root))
+                    }
                     None => "the engine panicked".to_string(),
                 };
                 format!("{place}: {message} (event {event} of seed {seed})")

@@ -178,6 +178,7 @@ fn every_finding_has_its_sentence() {
         F::RowDiffers { component: sink, key, generation, found, expected, root },
         F::SumDiffers { component: sink, key, found: -3, expected: 4 },
         F::RowUnexpected { component: sink, key, generation },
+        F::RowRolledBack { component: sink, key, generation },
         F::CommittedRowsDiffer { component: sink, rows: 1, committed: 2 },
         F::OutputsDependOnOrder {
             component: sink,

@@ -50,21 +50,25 @@ impl Names<'_> {
     }
 
     fn pending(&self, pending: &Pending) -> String {
+        let name = |partition| self.topology.partition_name(partition);
         match *pending {
             Pending::Records { partition, covered, records } => format!(
-                "completed checkpoints cover {} of {} of {partition}",
+                "completed checkpoints cover {} of {} of {}",
                 count(covered),
-                plural(records, "record")
+                plural(records, "record"),
+                name(partition)
             ),
             Pending::Acknowledgements { partition, done, records } => format!(
-                "{} of {} of {partition} are acknowledged",
+                "{} of {} of {} are acknowledged",
                 count(done),
-                plural(records, "record")
+                plural(records, "record"),
+                name(partition)
             ),
             Pending::Committed { partition, committed, records } => format!(
-                "{} of {} of {partition} are committed",
+                "{} of {} of {} are committed",
                 count(committed),
-                plural(records, "record")
+                plural(records, "record"),
+                name(partition)
             ),
             Pending::Waiting { batches } => {
                 format!("{} in topics between tasks", plural(batches.into(), "batch"))
@@ -81,12 +85,14 @@ impl Names<'_> {
                 format!("{task} has not published {outputs} of checkpoint {checkpoint}")
             }
             Pending::RecordsGone { next, records } => format!(
-                "the source needs {next}, but the broker has dropped it ({} in all)",
+                "the source needs {}, but the broker has dropped it ({} in all)",
+                self.topology.record_name(next),
                 plural(records, "record")
             ),
             Pending::RecordFails { root, component, times } => format!(
-                "{} fails on {root} every time ({} so far)",
+                "{} fails on {} every time ({} so far)",
                 self.component(component),
+                self.topology.record_name(root),
                 plural(times, "time")
             ),
         }

@@ -15,6 +15,8 @@
 
 use std::sync::Arc;
 
+use stormglass_engine::model::ids::CheckpointId;
+use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
@@ -64,6 +66,7 @@ use files::{FileLook, Files};
 use finding::{Finding, Subject, Violation, Witness};
 use pending::{Pending, Standstill};
 use recovery::Recovery;
+use recovery::barriers::snapshot::CheckerSnapshot;
 
 /// Lists the checkers. They see each observation in this order.
 macro_rules! checkers {
@@ -160,6 +163,17 @@ impl Checkers {
             stuck: None,
             excused: None,
         }
+    }
+
+    /// The run starts from a savepoint of another run.
+    pub(crate) fn inherit(
+        &mut self,
+        log: &InputLog,
+        savepoint: CheckpointId,
+        known: &CheckerSnapshot,
+    ) {
+        self.recovery.inherit(savepoint, known);
+        self.common.databases.inherit(log, known.positions());
     }
 
     /// Takes note of an observation, which `node` made at the true time `at`.

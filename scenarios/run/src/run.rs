@@ -332,7 +332,7 @@ impl Run {
             observer.checkers.recovery.keep_snapshots(scenario.checkpoint.retained);
         }
         let origin = from.as_ref().map(|savepoint| {
-            observer.checkers.recovery.inherit(savepoint.checkpoint(), &savepoint.known);
+            observer.checkers.inherit(log, savepoint.checkpoint(), &savepoint.known);
             observer.metrics.inherit(savepoint.checkpoint(), savepoint.known.positions());
             savepoint.origin(topology)
         });

@@ -30,7 +30,7 @@ fn a_mechanism_is_judged_by_the_strongest_guarantee_that_it_can_keep() {
 #[test]
 fn a_mechanism_that_cannot_run_a_scenario_says_why() {
     let log = variant("word-count", &["state.backend=log"], RecoveryMechanism::StatefulBolts);
-    assert_eq!(log.unwrap_err(), "with \"stateful-bolts\", tasks have state in memory");
+    assert!(log.unwrap_err().contains("\"stateful-bolts\" commits whole states to files"));
 }
 
 /// Those of `flight-delays` wait for an event, and strike the worker that runs a task of some

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, FoundRow, Outcome, TableUpdate};
-use stormglass_engine::api::stream::{DEFAULT_STREAM, Declarer};
+use stormglass_engine::api::stream::{DEFAULT_STREAM, Declarer, TableAccess};
 use stormglass_engine::api::tuple::{MessageId, Tuple};
 use stormglass_engine::api::value::Value;
 
@@ -37,7 +37,7 @@ pub struct KnownRows {
 
 impl Bolt for KnownRows {
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.stream(&["key", "value"]).manual_ack();
+        declarer.stream(&["key", "value"]).manual_ack().table(TableAccess::LookUps);
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let key = &tuple.values[0];
@@ -75,7 +75,7 @@ const TALLY: &str = "tally";
 
 impl Bolt for WordTally {
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.stream(&["key", "row"]).manual_ack();
+        declarer.stream(&["key", "row"]).manual_ack().table(TableAccess::Updates);
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let word = &tuple.values[0];

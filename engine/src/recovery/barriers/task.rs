@@ -329,6 +329,7 @@ impl Snapshots {
         let mut awaits_receiver = None;
         match &mut body.role {
             Role::Bolt(bolt) => {
+                bolt.ended |= barrier.kind.stops();
                 bolt.states.cut(task, checkpoint, &mut snapshot, env);
                 bolt.states.reduce(&barrier, &body.parts, &mut snapshot, env);
                 hold_state(task, bolt.states.memory(&snapshot), env)?;

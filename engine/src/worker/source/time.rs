@@ -10,7 +10,7 @@ use crate::api::topology::Component;
 use crate::event_time::progress::SourceProgress;
 use crate::message::Message;
 use crate::message::fetch::Records;
-use crate::model::ids::{Child, Partition, Root, TaskId};
+use crate::model::ids::{Child, Partition, Root, TaskId, Tree};
 use crate::model::log::InputLog;
 use crate::observation::Observation;
 use crate::planted::PlantedBug;
@@ -108,6 +108,8 @@ impl SourceTime {
         let (root, child) = (next, Child::tick(self.progress.ticks));
         cx.env.note(Observation::Executed { task, from, generation, root, child, group });
         cx.begin(root, child, false);
+        // No record is read, so no acker expects these marks.
+        cx.outbox.follow(Tree::NONE);
         self.progress.rest(next.partition());
         self.tell(cx);
     }

@@ -55,7 +55,7 @@ fn mistakes_have_a_remedy() {
         ),
         (
             &["word-count", "--recovery=checkpoints,acking", "--set=state.backend=log"],
-            ["with \"acking\", tasks have state in memory", "remove `state.backend`"],
+            ["recovery = \"acking\" saves no state", "remove it, or set"],
         ),
         (
             &["word-count", "storm", "--recovery=all"],

@@ -5,6 +5,10 @@ use stormglass_engine::api::topology::{ComponentKind, Delivery, Topology};
 use crate::problem::{Wrong, wrong};
 use crate::scenario::{DatabaseSettings, InputSource, Medium, RecoveryMechanism, Scenario};
 
+/// The mechanisms whose sinks publish to topics.
+const BY_TOPICS: [RecoveryMechanism; 2] =
+    [RecoveryMechanism::Changelog, RecoveryMechanism::ActiveReplication];
+
 pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
     let Scenario { database, input, cluster, .. } = scenario;
     if input.medium != Medium::Database {
@@ -42,6 +46,13 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
 /// The sink with a copy of the tables writes rows.
 pub(super) fn view(scenario: &Scenario, topology: &Topology) -> Result<(), Wrong> {
     let Some(name) = &scenario.database.view else { return Ok(()) };
+    if BY_TOPICS.contains(&scenario.recovery) {
+        let message = format!(
+            "with \"{}\", sinks publish to topics: `{name}` has no rows to compare",
+            scenario.recovery.name()
+        );
+        return wrong("database.view", message, "remove it, or set recovery = \"checkpoints\"");
+    }
     let sink = topology.components().iter().find(|component| component.name == name.as_str());
     match sink.map(|sink| &sink.kind) {
         Some(ComponentKind::Sink(Delivery::Idempotent)) => Ok(()),
@@ -54,7 +65,6 @@ pub(super) fn view(scenario: &Scenario, topology: &Topology) -> Result<(), Wrong
 
 /// Each sink has a table in the database.
 pub(super) fn sinks(scenario: &Scenario, topology: &Topology) -> Result<(), Wrong> {
-    let by_topics = [RecoveryMechanism::Changelog, RecoveryMechanism::ActiveReplication];
     let sums = topology
         .components()
         .iter()
@@ -62,7 +72,7 @@ pub(super) fn sinks(scenario: &Scenario, topology: &Topology) -> Result<(), Wron
     let path = "sink.database";
     if !scenario.sink.database {
         Ok(())
-    } else if by_topics.contains(&scenario.recovery) {
+    } else if BY_TOPICS.contains(&scenario.recovery) {
         let message = format!("with \"{}\", sinks publish to topics", scenario.recovery.name());
         wrong(path, message, "remove it, or set recovery = \"checkpoints\"")
     } else if scenario.cluster.table_nodes > 0 {

@@ -84,17 +84,31 @@ fn no_checkpoints(scenario: &Scenario) -> Result<(), Wrong> {
         scenario.recovery,
         RecoveryMechanism::Changelog | RecoveryMechanism::ActiveReplication
     );
-    let fits = match scenario.state.backend {
+    let backend = scenario.state.backend;
+    let fits = match backend {
         StateBackend::File => true,
         StateBackend::Log => logs,
         StateBackend::Memory | StateBackend::Embedded | StateBackend::Remote => false,
     };
-    if !fits || scenario.state.incremental {
+    let instead = match scenario.recovery {
+        RecoveryMechanism::StatefulBolts => "commits whole states to files in the stores",
+        _ if logs => "saves state in changelogs",
+        _ => "saves no state",
+    };
+    if !fits {
+        let message = format!(
+            "backend \"{}\" says how checkpoints save state, but recovery = \"{name}\" {instead}",
+            backend.name()
+        );
         let help = match logs {
-            true => "write state.backend = \"log\" to keep it on the disk, too",
-            false => "remove `state.backend` and `state.incremental`",
+            true => "remove it, or write \"log\" to keep the state on the worker's disk, too",
+            false => "remove it, or set recovery = \"checkpoints\"",
         };
-        return wrong("recovery", format!("with \"{name}\", tasks have state in memory"), help);
+        return wrong("state.backend", message, help);
+    }
+    if scenario.state.incremental {
+        let message = format!("only checkpoints are incremental; recovery = \"{name}\" {instead}");
+        return wrong("state.incremental", message, "remove it, or set recovery = \"checkpoints\"");
     }
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! Checks what a distributed table needs.
 
+use stormglass_engine::api::stream::TableAccess;
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Topology};
 use stormglass_engine::table::settings::{TableSettings, TimestampSource};
 use stormglass_sim::time::Span;
@@ -38,6 +39,23 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
         return wrong("table.timestamps", message, help);
     }
     Ok(())
+}
+
+/// A bolt that uses a table needs one.
+pub(super) fn users(scenario: &Scenario, topology: &Topology) -> Result<(), Wrong> {
+    let offered = match (scenario.cluster.table_nodes, scenario.sink.database) {
+        (0, false) => TableAccess::None,
+        (0, true) => TableAccess::LookUps,
+        _ => TableAccess::Updates,
+    };
+    let Some(bolt) = topology.components().iter().find(|bolt| bolt.table > offered) else {
+        return Ok(());
+    };
+    let (uses, help) = match bolt.table {
+        TableAccess::Updates => ("updates a distributed table", "set cluster.table-nodes = 3"),
+        _ => ("looks up rows in a table", "set cluster.table-nodes = 3, or sink.database = true"),
+    };
+    wrong("topology.name", format!("`{}` {uses}, but the scenario has none", bolt.name), help)
 }
 
 /// A table needs a sink that writes to it.

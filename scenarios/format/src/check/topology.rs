@@ -106,6 +106,7 @@ impl Scenario {
             .and_then(|()| trees(self, &topology))
             .and_then(|()| acks(self, &topology))
             .and_then(|()| order(self, &topology))
+            .and_then(|()| table::users(self, &topology))
             .and_then(|()| table::writers(self, &topology))
             .and_then(|()| queue::publishers(self, &topology))
             .and_then(|()| database::view(self, &topology))

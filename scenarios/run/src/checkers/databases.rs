@@ -6,6 +6,7 @@
 //! `legal-order`).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter::repeat;
 
 use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::database::record::ChangeRecord;
@@ -31,10 +32,11 @@ pub(crate) struct Databases {
     copy: Rows,
 }
 
-/// What tables hold after all changes, and which rows are gone.
-fn tables(log: &InputLog) -> Rows {
+/// The rows of the tables after the changes before these offsets, including those that are gone.
+fn tables(log: &InputLog, ends: impl IntoIterator<Item = u64>) -> Rows {
     let mut rows: BTreeMap<Value, Vec<Value>> = BTreeMap::new();
-    for record in log.partitions.iter().flat_map(|partition| partition.records()) {
+    let partitions = log.partitions.iter().zip(ends);
+    for record in partitions.flat_map(|(log, end)| log.records().iter().take(end as usize)) {
         let Some(change) = ChangeRecord::read(&record.text) else { continue };
         if let Some(gone) = change.old_key
             && let Some(row) = rows.get_mut(&gone)
@@ -61,7 +63,7 @@ impl Checker for Databases {
         let mut components = run.dataflow.topology.components().iter();
         let sink = view.and_then(|view| components.find(|of| of.name == view.as_str()));
         let writers = sink.into_iter().flat_map(|sink| sink.tasks()).map(|task| task.0).collect();
-        let tables = if sink.is_some() { tables(&run.log) } else { Rows::new() };
+        let tables = if sink.is_some() { tables(&run.log, repeat(u64::MAX)) } else { Rows::new() };
         Databases { receiver: run.receiver, writers, tables, copy: Rows::new() }
     }
 
@@ -75,6 +77,14 @@ impl Checker for Databases {
 }
 
 impl Databases {
+    /// The run starts from a savepoint with these offsets: the job before has copied the changes up
+    /// to them.
+    pub(super) fn inherit(&mut self, log: &InputLog, positions: Vec<u64>) {
+        if !self.writers.is_empty() {
+            self.copy = tables(log, positions);
+        }
+    }
+
     /// All changes are applied, and what came of them is visible.
     pub(super) fn complete(&self, findings: &mut Findings) {
         let keys: BTreeSet<&u64> = self.tables.keys().chain(self.copy.keys()).collect();

@@ -356,6 +356,12 @@ findings! {
     /// There is a row that was never due.
     RowUnexpected { component: ComponentId, key: u64, generation: Generation } = "row-unexpected":
         "{component} has an unexpected row with key {key:x}, written in generation {generation:#}",
+    /// A row is from a write that a restart rolled back, and the replay did not write it again.
+    RowRolledBack { component: ComponentId, key: u64, generation: Generation } = "row-rolled-back":
+        "{component} still has a row (key {key:x}) that generation {generation:#} wrote after its \
+        last checkpoint: the replay gave other results and did not replace it. An idempotent sink \
+        is exactly-once only if a replay writes the same keys, which timers, joins and the order \
+        of inputs can prevent; use a transactional sink, or set guarantee = \"at-least-once\"",
     /// The table of a sink in a database does not have what the sink has committed.
     CommittedRowsDiffer { component: ComponentId, rows: u64, committed: u64 }
         = "committed-rows-differ":
@@ -366,8 +372,8 @@ findings! {
     OutputsDependOnOrder { component: ComponentId, outputs: u64,
         example: Option<OutputRow> }
         = "outputs-depend-on-order":
-        "{component} published other results than without faults, though the topology declares \
-        that they do not depend on the order of records: {outputs:output} missing, such as \
+        "{component} published other results than in another order of the records, though the \
+        topology declares that they do not depend on it: {outputs:output} missing, such as \
         {example|one too many}; make them independent of the order, or do not declare \
         `commutative_outputs`",
     /// The changes that a sink has published make another table than the whole input.

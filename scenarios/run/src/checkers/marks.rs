@@ -153,7 +153,8 @@ impl Records {
 /// Marks by partition, then by child.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Track {
-    pub(crate) copies: u32,
+    /// How often a tuple may count again: once more for each checkpoint that was lost.
+    pub(crate) repeats: u32,
     marks: Vec<Marks>,
 }
 
@@ -180,17 +181,12 @@ impl Track {
     /// Those of a component, without marks: by emitting component if it is keyed, one for all if it
     /// is a sink, none otherwise.
     pub(crate) fn of(component: &Component, dataflow: &Dataflow) -> Vec<Track> {
-        let track = |copies| Track { copies, ..Track::default() };
-        match component.kind {
-            ComponentKind::Sink(_) => {
-                vec![track(dataflow.parts[usize::from(component.id.0)].copies)]
-            }
-            _ if component.is_keyed() => {
-                let all = dataflow.topology.components().iter();
-                all.map(|from| track(dataflow.copies_from(component, from))).collect()
-            }
-            _ => Vec::new(),
-        }
+        let tracks = match component.kind {
+            ComponentKind::Sink(_) => 1,
+            _ if component.is_keyed() => dataflow.parts.len(),
+            _ => 0,
+        };
+        vec![Track::default(); tracks]
     }
     /// Whether a child of a record is marked.
     pub(crate) fn has(&self, root: Root, child: Child) -> bool {
@@ -248,7 +244,7 @@ impl Track {
         if is_first && offsets.insert(root.offset()) {
             return true;
         }
-        (u32::from(is_first)..self.copies.max(1))
+        (u32::from(is_first)..=self.repeats)
             .any(|layer| others.entry((child, layer)).or_default().insert(root.offset()))
     }
 }

@@ -163,7 +163,7 @@ impl PoisonInput {
             let record = log.and_then(|log| log.records().get(root.offset() as usize));
             ErrorFacts {
                 component: self.dataflow.topology.component(component).name.to_string(),
-                record: root.to_string(),
+                record: self.dataflow.topology.record_name(root),
                 text: record.map_or(String::new(), |of| of.text.chars().take(60).collect()),
                 error: error.map(|(_, error)| error.0),
                 times: times.into(),

@@ -11,7 +11,7 @@ use stormglass_engine::api::stream::DEFAULT_STREAM;
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Grouping, Topology};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::api::window::LATE;
-use stormglass_engine::model::ids::{ComponentId, Generation, TaskId};
+use stormglass_engine::model::ids::{Child, ComponentId, Generation, Partition, TaskId};
 
 use super::grouping::is_loose;
 use crate::checkers::finding::{Name, Subject};
@@ -43,8 +43,6 @@ pub(crate) struct Part {
     pub(crate) lanes_from: Vec<u32>,
     /// Which components are upstream of it.
     pub(crate) upstream: Vec<bool>,
-    /// How often it can legally execute one (root, child): over how many paths it comes.
-    pub(crate) copies: u32,
     /// How many steps below their root its inputs are, at most.
     pub(crate) depth: u32,
     /// Whether an input is grouped in a way that the tuple alone does not decide.
@@ -87,6 +85,17 @@ pub(crate) struct Outlet {
     pub(crate) lanes: u32,
     /// Whether it brings watermarks, and no tuples of the user's.
     pub(crate) timed: bool,
+    /// The first of the subscriber's inputs that comes from this emitter.
+    first_input: u16,
+}
+
+impl Outlet {
+    /// The number that an emission has at the subscriber's task with this index.
+    #[inline(always)]
+    pub(crate) fn child_at(&self, child: Child, index: u16) -> Child {
+        let copies = matches!(self.grouping, Grouping::All | Grouping::Custom(_)) && !self.timed;
+        child.via(self.first_input, if copies { index } else { 0 })
+    }
 }
 
 impl Dataflow {
@@ -114,7 +123,6 @@ impl Dataflow {
     fn connect(&mut self, component: &Component) {
         let topology = Arc::clone(&self.topology);
         let id = usize::from(component.id.0);
-        self.parts[id].take_inputs(component);
         let inputs = topology.components().iter().flat_map(|to| {
             let numbered = to.inputs.iter().enumerate();
             numbered.filter(|(_, i)| i.from == component.id).map(move |(at, i)| (to, at, i))
@@ -145,22 +153,12 @@ impl Dataflow {
                 grouping: input.grouping.clone(),
                 lanes,
                 timed: topology.is_timed(input),
+                first_input: to.inputs.iter().take_while(|of| of.from != input.from).count() as u16,
             });
-            let (upstream, copies, depth) = {
-                let from = &self.parts[id];
-                (from.upstream.clone(), from.copies, from.depth)
-            };
+            let (upstream, depth) = (self.parts[id].upstream.clone(), self.parts[id].depth);
             let part = &mut self.parts[at];
             part.upstream.iter_mut().zip(upstream).for_each(|(mine, theirs)| *mine |= theirs);
             part.upstream[id] = true;
-            let to_several = matches!(input.grouping, Grouping::All | Grouping::Custom(_));
-            let width = match to_several {
-                // What tasks emit for a watermark has names of its own.
-                _ if topology.is_timed(input) => 0,
-                true => to.parallelism,
-                false => 1,
-            };
-            part.copies = part.copies.saturating_add(copies.saturating_mul(u32::from(width)));
             part.depth = part.depth.max(depth + 1);
         }
         let part = &mut self.parts[id];
@@ -213,14 +211,15 @@ impl Dataflow {
         let (over, others) = (self.reach(from, streams), self.reach(from, !streams));
         (0..over.len()).filter(|at| over[*at] && !others[*at]).collect()
     }
-    /// How often a component can legally execute one (root, child) that comes from another.
-    pub(crate) fn copies_from(&self, to: &Component, from: &Component) -> u32 {
-        let of_stream = |stream: u16| {
-            let same = to.inputs.iter().filter(|i| i.from == from.id && i.stream.0 == stream);
-            same.count() as u32
-        };
-        let subscriptions = (0..from.streams.len() as u16).map(of_stream).max().unwrap_or(0);
-        subscriptions.saturating_mul(self.parts[usize::from(from.id.0)].copies)
+    /// The spouts through which the records of a partition can reach a component.
+    pub(crate) fn readers(
+        &self,
+        to: ComponentId,
+        partition: Partition,
+    ) -> impl Iterator<Item = ComponentId> {
+        let all = self.topology.components().iter().zip(&self.parts[usize::from(to.0)].upstream);
+        all.filter(move |(of, above)| **above && of.partitions.contains(&partition.0))
+            .map(|(spout, _)| spout.id)
     }
 }
 
@@ -231,7 +230,6 @@ impl Part {
             default_stream: component.stream_id(DEFAULT_STREAM).map(|id| id.0),
             lanes_from: Vec::new(),
             upstream: vec![false; components],
-            copies: 0,
             depth: 0,
             loose: component.inputs.iter().any(|input| is_loose(&input.grouping)),
             printed: vec![true; component.streams.len()],
@@ -240,11 +238,6 @@ impl Part {
                 Some(_) => component.stream_id(LATE).map_or(u16::MAX, |id| id.0),
                 None => u16::MAX,
             },
-        }
-    }
-    fn take_inputs(&mut self, component: &Component) {
-        if component.inputs.is_empty() {
-            self.copies = 1;
         }
     }
 }

@@ -375,16 +375,9 @@ fn publish(
     for &Waiting { at, arity, input, .. } in inbox {
         let input = &sink.inputs[usize::from(input)];
         let values = &emitted[usize::from(input.from.0)][at as usize..][..usize::from(arity)];
-        let output = fingerprint(values);
-        let entry = match keyed {
-            true => fingerprint(key_of(values, key_fields(&input.grouping), &mut gathered)),
-            false => output,
-        };
-        match keyed {
-            true => results.write(entry, output),
-            false => results.publish(output),
-        }
-        if let Some((.., found)) = sought.as_deref_mut().filter(|of| of.1 == entry) {
+        let key = keyed.then(|| key_of(values, key_fields(&input.grouping), &mut gathered));
+        let entry = results.add(sink, key.map_or(0, fingerprint), fingerprint(values));
+        if let Some((.., found)) = sought.as_deref_mut().filter(|of| Some(of.1) == entry) {
             *found = values.to_vec();
         }
     }

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use stormglass_engine::api::topology::{Component, ComponentKind, Delivery};
 use stormglass_engine::api::value::Value;
 
 /// The results of a sink: how often each output was published, or the last write of each key.
@@ -15,13 +16,21 @@ pub(crate) struct Results {
 }
 
 impl Results {
-    /// An output of a sink without keys.
-    pub(crate) fn publish(&mut self, output: u64) {
-        *self.outputs.entry(output).or_default() += 1;
-    }
-    /// An output of a sink with keys.
-    pub(crate) fn write(&mut self, key: u64, output: u64) {
-        self.outputs.insert(key, output);
+    /// Adds an output with its key, and returns the entry that it changes.
+    ///
+    /// A topology declares what holds of its sinks as they are written: an idempotent one ends with
+    /// the same rows, any other gets the same outputs. If a scenario makes a sink idempotent, the
+    /// last write of a key may thus depend on the order; in the opposite case, every output may.
+    pub(crate) fn add(&mut self, sink: &Component, key: u64, output: u64) -> Option<u64> {
+        if !sink.declared_idempotent {
+            *self.outputs.entry(output).or_default() += 1;
+            Some(output)
+        } else if matches!(sink.kind, ComponentKind::Sink(Delivery::Idempotent)) {
+            self.outputs.insert(key, output);
+            Some(key)
+        } else {
+            None
+        }
     }
 
     /// A change of a table: a row, and by how much the number of such rows changes.

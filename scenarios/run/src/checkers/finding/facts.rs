@@ -40,11 +40,12 @@ pub struct Written {
     pub key: u64,
 }
 
-impl fmt::Display for TupleId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl IsFact for TupleId {
+    const FORM: &'static str = "text";
+    fn fact(&self) -> Fact {
         match self.child {
-            Child::ROOT => self.root.fmt(f),
-            Child(child) => write!(f, "{} (child {child})", self.root),
+            Child::ROOT => self.root.fact(),
+            Child(n) => Fact::Phrase(vec![self.root.fact(), Fact::Text(format!(" (child {n})"))]),
         }
     }
 }
@@ -53,10 +54,12 @@ impl fmt::Display for LogEntry {
         write!(f, "entry {} of term {}", self.index.0, self.term.0)
     }
 }
-impl fmt::Display for Written {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl IsFact for Written {
+    const FORM: &'static str = "text";
+    fn fact(&self) -> Fact {
         let Written { tuple, fingerprint, key } = self;
-        write!(f, "{tuple} with key {key:016x} and fingerprint {fingerprint:016x}")
+        let values = format!(" with key {key:016x} and fingerprint {fingerprint:016x}");
+        Fact::Phrase(vec![tuple.fact(), Fact::Text(values)])
     }
 }
 fn listed(values: &[Value]) -> String {
@@ -72,14 +75,17 @@ impl fmt::Display for OutputRow {
         write!(f, "({})", listed(&self.0))
     }
 }
-impl fmt::Display for Disorder {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl IsFact for Disorder {
+    const FORM: &'static str = "text";
+    fn fact(&self) -> Fact {
+        let text = |text: &str| Fact::Text(text.to_string());
+        let but = |next: Fact, rest| Fact::Phrase(vec![text("but "), next, text(rest)]);
         match self {
-            Disorder::ForeignPartition => f.write_str("which is in none of its partitions"),
-            Disorder::NextRecord(root) => write!(f, "but {root} was next"),
-            Disorder::NextTuple(next) => write!(f, "but {next} was next on the channel"),
-            Disorder::NoChannel => f.write_str("which does not send to it"),
-            Disorder::NothingSent => f.write_str("which had not sent it"),
+            Disorder::ForeignPartition => text("which is in none of its partitions"),
+            Disorder::NextRecord(root) => but(root.fact(), " was next"),
+            Disorder::NextTuple(next) => but(next.fact(), " was next on the channel"),
+            Disorder::NoChannel => text("which does not send to it"),
+            Disorder::NothingSent => text("which had not sent it"),
         }
     }
 }
@@ -103,7 +109,7 @@ macro_rules! texts {
         }
     )*};
 }
-texts!(TupleId LogEntry Written StateRow OutputRow Disorder Omission UserText);
+texts!(LogEntry StateRow OutputRow Omission UserText);
 
 /// A key with its state.
 #[derive(Clone, PartialEq, Eq, Debug)]

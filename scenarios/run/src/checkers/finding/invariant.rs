@@ -25,7 +25,7 @@ macro_rules! invariants {
 invariants! {
     /// What must always hold in a cluster that claims exactly-once.
     Invariant:
-    NoLoss = "no-loss": "every record that a completed checkpoint covers has its full effect",
+    NoLoss = "no-loss": "every record that will not be read again has its full effect",
     NoDuplicate = "no-duplicate": "no record updates the same state twice or is published twice",
     StateEqualsOracle = "state-equals-oracle":
         "the state in a checkpoint is what the bolts compute from the input that it covers",

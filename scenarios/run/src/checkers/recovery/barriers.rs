@@ -116,7 +116,7 @@ impl Barriers {
             exact,
             keeps_time: run.scenario.checkpoint.event_time,
             history: History::new(dataflow.topology.tasks()),
-            lineage: Lineage::new(Arc::clone(&dataflow), log.partitions.len()),
+            lineage: Lineage::new(Arc::clone(&dataflow), log.partitions.len(), exact),
             oracle,
             restores: Restores::default(),
             retained: Retained::new(run),
@@ -159,7 +159,7 @@ impl Barriers {
             self.oracle.go_blind();
             return;
         }
-        self.lineage.fold(checkpoint, history, self.exact, seen.findings);
+        self.lineage.fold(checkpoint, history, &self.oracle.covered(), seen.findings);
         self.oracle.complete(checkpoint, history, seen.findings);
         self.written_at_once(checkpoint, seen);
         self.history.covered(checkpoint);
@@ -180,6 +180,7 @@ impl Barriers {
         }
         let due = std::mem::take(&mut self.oracle.direct);
         if !self.oracle.blind {
+            let due = (due, self.history.generation());
             self.direct.compare(&self.dataflow, &visible, due, seen.findings);
         }
     }
@@ -443,7 +444,7 @@ impl Mechanism for Barriers {
             // Every copy was destroyed: what is missing is excused, and the end says so.
             return;
         }
-        self.lineage.finish(&oracle.positions, &oracle.on_the_way(), findings);
+        self.lineage.finish(&oracle.covered(), findings);
         if oracle.blind {
             return;
         }
@@ -494,7 +495,7 @@ impl Mechanism for Barriers {
         let counted = self.lineage.duplicates();
         let again = match self.oracle.blind {
             true => 0,
-            false => self.direct.sums.counted_again(),
+            false => self.direct.sums.counted_again() + self.direct.stale().count() as u64,
         };
         DuplicateFacts { outputs: counted.outputs + self.direct.repeated + again, ..counted }
     }

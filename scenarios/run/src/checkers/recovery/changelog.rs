@@ -149,7 +149,7 @@ impl Changelog {
         let is_bolt = matches!(kind, ComponentKind::Bolt(_));
         let consumed: Vec<Consumed> = inbox.consumed.drain(..new).collect();
         if is_bolt {
-            let tuples = consumed.iter().map(|one| (one.from, one.tuple));
+            let tuples = consumed.iter().map(|one| one.tuple);
             if let Some(tuple) = self.values.execute(task, tuples) {
                 let what = Finding::NeverSent { task, tuple };
                 seen.report(self.dataflow.subject(task), what, []);

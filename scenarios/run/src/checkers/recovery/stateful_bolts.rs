@@ -1,6 +1,6 @@
 //! Verifies, where acking and stateful bolts take the place of barriers: that every record which a
 //! durable position has passed is in the committed state of every keyed component, with all the
-//! updates that were ever seen of it, and was shown by every sink, except where its tree ended
+//! updates of its last reading, and was shown by every sink, except where its tree ended
 //! (`no-loss`); that a transaction is decided only when every keyed task has prepared it
 //! (`consistent-cut`); that a task starts with, and rolls back to, the state that was committed
 //! last (`restore-latest`); that no tree is given up before the message timeout is over
@@ -45,10 +45,12 @@ use crate::scenario::{Guarantee, Medium, RecoveryMechanism};
 
 pub(crate) use crate::checkers::recovery::barriers::lineage::Track;
 
+mod owed;
 mod replayed;
 #[cfg(test)]
 mod tests;
 
+use owed::Owed;
 use replayed::Replayed;
 
 /// The judge.
@@ -84,8 +86,7 @@ pub(crate) struct StatefulBolts {
     /// be.
     pending: Vec<u64>,
     max_pending: u32,
-    /// Tuples that nobody follows: they may be lost.
-    unanchored: BTreeSet<(Root, Child)>,
+    owed: Owed,
     /// By partition: the number of records.
     ends: Vec<u64>,
 }
@@ -113,9 +114,7 @@ struct Update {
 /// What is known of one component.
 #[derive(Clone, Debug, Default)]
 struct Book {
-    /// By emitting component (a keyed component), or one for all (a sink): executed at all.
-    seen: Vec<Track>,
-    /// The same: committed, or shown.
+    /// By emitting component (a keyed component), or one for all (a sink): committed, or shown.
     done: Vec<Track>,
     /// Of a keyed component whose state is rebuilt from the input: what is in it.
     state: Vec<Track>,
@@ -171,7 +170,7 @@ impl StatefulBolts {
         let book = |component: &Component| {
             let (tracks, excused) = (Track::of(component, &dataflow), Records::none_of(ends.len()));
             let state = if replays && component.is_keyed() { tracks.clone() } else { Vec::new() };
-            Book { seen: tracks.clone(), done: tracks, state, excused, ..Book::default() }
+            Book { done: tracks, state, excused, ..Book::default() }
         };
         let timeout = run.scenario.acking.message_timeout;
         let clock_ppm = u64::from(run.clock_ppm).min(500_000);
@@ -192,7 +191,7 @@ impl StatefulBolts {
             read: BTreeMap::new(),
             pending: vec![0; tasks],
             max_pending: run.scenario.acking.max_pending,
-            unanchored: BTreeSet::new(),
+            owed: Owed::default(),
             ends,
             dataflow,
         }
@@ -214,8 +213,10 @@ impl StatefulBolts {
                     self.read.remove(&(task, root));
                     self.ended(task);
                 }
+                self.owed.on_acked(self.component_of(task), root, generation == self.generation);
             }
             Acking::Failed { task, generation, root, timed_out } => {
+                self.owed.on_failed(root);
                 if generation == self.generation {
                     self.once.remove(&(self.component_of(task), root));
                     self.ended(task);
@@ -237,8 +238,13 @@ impl StatefulBolts {
             Acking::Continued { task, generation } => {
                 self.tasks[usize::from(task.0)].continues = generation == self.generation;
             }
-            Acking::Unanchored { root, child, .. } => {
-                self.unanchored.insert((root, child));
+            Acking::Unanchored { task, root, child, .. } => {
+                for outlet in &self.dataflow.parts[usize::from(self.component_of(task))].outlets {
+                    for index in 0..outlet.tasks {
+                        let child = outlet.child_at(child, index);
+                        self.owed.on_unanchored(ComponentId(outlet.to), root, child);
+                    }
+                }
             }
         }
     }
@@ -328,9 +334,8 @@ impl StatefulBolts {
     /// A keyed component or a sink executed something.
     fn reached(&mut self, (task, generation): (TaskId, Generation), update: Update, keyed: bool) {
         let component = usize::from(self.component_of(task));
-        let from = if keyed { usize::from(update.from) } else { 0 };
-        if let Some(seen) = self.books[component].seen.get_mut(from) {
-            seen.mark(update.root, update.child);
+        if generation == self.generation && !self.at_most_once {
+            self.owed.on_executed(ComponentId(component as u16), update.root, update.child);
         }
         if keyed && self.commits {
             self.tasks[usize::from(task.0)].updates.push(update);
@@ -422,58 +427,66 @@ impl StatefulBolts {
     /// that was rebuilt must have those that were read for it.
     fn count_lost(&mut self, findings: &mut Findings) {
         let finished = self.pending().is_none();
-        for (&(reader, partition), &end) in &self.kept {
-            let read = self.replayed.as_ref().filter(|_| finished);
-            let read = read.map_or((0, 0), |replayed| replayed.range(reader, partition));
-            for component in self.dataflow.topology.in_order() {
-                let at = usize::from(component.id.0);
-                let (part, book) = (&self.dataflow.parts[at], &mut self.books[at]);
-                if book.done.is_empty() || !part.upstream[usize::from(reader.0)] {
-                    continue;
-                }
+        let dataflow = Arc::clone(&self.dataflow);
+        for component in dataflow.topology.in_order().map(|component| component.id) {
+            for partition in (0..self.ends.len() as u16).map(Partition) {
+                let end = self.passed_at(component, partition);
+                let book = &mut self.books[usize::from(component.0)];
                 let all = (0..end).map(|offset| Root::new(partition, offset));
-                let lost: Vec<Root> = all.filter(|root| !book.has(*root)).collect();
+                let lost: Vec<Root> =
+                    all.filter(|root| !book.done.is_empty() && !book.has(*root)).collect();
                 book.lost += lost.len() as u64;
-                let is_due = |root: &&Root| (read.0..read.1).contains(&root.offset());
-                if let Some(root) = lost.iter().find(is_due).copied() {
-                    let (component, who) = (component.id, self.dataflow.subject_of(component.id));
+                let Some(replayed) = self.replayed.as_ref().filter(|_| finished) else { continue };
+                let is_due = |root: &Root| {
+                    dataflow.readers(component, partition).all(|reader| {
+                        let (first, next) = replayed.range(reader, partition);
+                        (first..next).contains(&root.offset())
+                    })
+                };
+                if let Some(root) = lost.into_iter().find(is_due) {
+                    let who = dataflow.subject_of(component);
                     findings.report(who, Finding::NotRebuilt { root, component }, []);
                 }
             }
         }
     }
 
+    /// The offset that the durable positions of all spouts have reached which bring a partition to
+    /// a component.
+    fn passed_at(&self, component: ComponentId, partition: Partition) -> u64 {
+        let kept = |reader| self.kept.get(&(reader, partition)).copied().unwrap_or(0);
+        self.dataflow.readers(component, partition).map(kept).min().unwrap_or(0)
+    }
+
     /// A position passes records: their effects must be there.
     fn pass(&mut self, reader: ComponentId, next: Root, seen: &mut Seen<'_>) {
-        let partition = next.partition();
+        let (dataflow, partition) = (Arc::clone(&self.dataflow), next.partition());
+        let all = dataflow.topology.in_order().map(|component| component.id);
+        let counts = all.filter(|id| !self.books[usize::from(id.0)].done.is_empty());
+        let before: Vec<_> = counts.map(|id| (id, self.passed_at(id, partition))).collect();
         let kept = self.kept.entry((reader, partition)).or_default();
-        let (from, to) = (*kept, next.offset());
-        *kept = to.max(from);
+        *kept = next.offset().max(*kept);
         if self.at_most_once {
             return;
         }
-        for component in self.dataflow.topology.in_order() {
-            let book = &self.books[usize::from(component.id.0)];
-            let part = &self.dataflow.parts[usize::from(component.id.0)];
-            if book.done.is_empty() || !part.upstream[usize::from(reader.0)] {
-                continue;
-            }
-            let excused = &book.excused.0[usize::from(partition.0)];
-            let missing = (from..to).find(|offset| {
-                let root = Root::new(partition, *offset);
+        for (component, from) in before {
+            let book = &self.books[usize::from(component.0)];
+            let passed = from..self.passed_at(component, partition);
+            let missing = passed.map(|offset| Root::new(partition, offset)).find(|&root| {
                 let none = !book.done.iter().any(|done| done.children(root).next().is_some());
-                let half = book.seen.iter().zip(&book.done).any(|(seen, done)| {
-                    let is_due = |child: &Child| !self.unanchored.contains(&(root, *child));
-                    !seen.children(root).filter(is_due).all(|child| done.has(root, child))
-                });
-                none && !excused.contains(*offset) || half
+                let is_open = |child| !book.done.iter().any(|done| done.has(root, child));
+                none && !book.excused.0[usize::from(partition.0)].contains(root.offset())
+                    || self.owed.at(component, root).any(is_open)
             });
-            if let Some(offset) = missing {
-                let (root, who) =
-                    (Root::new(partition, offset), self.dataflow.subject_of(component.id));
-                seen.report(who, Finding::PassedEarly { root, component: component.id }, []);
+            if let Some(root) = missing {
+                let who = dataflow.subject_of(component);
+                seen.report(who, Finding::PassedEarly { root, component }, []);
             }
         }
+        let spouts = dataflow.topology.components().iter();
+        let readers = spouts.filter(|spout| spout.partitions.contains(&partition.0));
+        let kept = readers.map(|spout| self.kept.get(&(spout.id, partition)).copied().unwrap_or(0));
+        self.owed.forget_before(Root::new(partition, kept.min().unwrap_or(0)));
     }
 }
 
@@ -493,7 +506,12 @@ impl Mechanism for StatefulBolts {
                 continue;
             }
             let update = Update { root, child, from: self.component_of(from) };
+            if is_read && child.is_tick() {
+                // A source tells of event time, and reads nothing.
+                continue;
+            }
             if is_read {
+                self.owed.on_read(self.component_of(task), root);
                 self.read.insert((task, root), at);
                 self.replay(task, root, findings);
                 let pending = &mut self.pending[usize::from(task.0)];

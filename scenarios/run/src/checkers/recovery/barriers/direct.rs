@@ -3,7 +3,9 @@
 //! (`output-equals-oracle`); that a row never gives way to one of an older generation (`fencing`),
 //! and that a receiver which starts again has every row that was visible, or a newer one
 //! (`no-loss`); at the end of a run whose input is covered, that the rows are exactly the oracle's
-//! last writes (`no-loss` for a key that is missing, `output-equals-oracle` for all else).
+//! last writes (`no-loss` for a key that is missing, `output-equals-oracle` for all else). A write
+//! that a restart rolled back stays in the table unless its key is written again. That breaks
+//! exactly-once; with at-least-once it is a duplicate.
 //!
 //! Does not verify: the values of what was visible and then written again after a restore; that a
 //! receiver keeps the records of a plain sink, which it passes on.
@@ -36,7 +38,7 @@ pub(crate) struct Due {
 
 /// A row of an idempotent sink.
 #[derive(Clone, Copy, Debug)]
-struct Row {
+pub(crate) struct Row {
     generation: Generation,
     sequence: u32,
     print: u64,
@@ -49,8 +51,11 @@ pub(crate) struct Direct {
     written: Vec<VecDeque<(Key, Output)>>,
     /// By component and key.
     rows: BTreeMap<(u16, Key), Row>,
-    /// The oracle's last write of each key.
-    due: BTreeMap<(u16, Key), Output>,
+    /// The oracle's last write of each key, with its generation.
+    due: BTreeMap<(u16, Key), (Output, Generation)>,
+    /// By component and key: fingerprints of the writes that restarts have rolled back.
+    rolled_back: BTreeSet<(u16, Key, u64)>,
+    exactly_once: bool,
     /// Those of aggregating sinks.
     pub(crate) sums: Sums,
     /// Whether the last write wins, however late it comes: a distributed table has no fence.
@@ -74,18 +79,28 @@ impl Direct {
     /// Nothing is visible yet.
     pub(crate) fn new(dataflow: &Dataflow, scenario: &Scenario) -> Self {
         let written = vec![VecDeque::new(); dataflow.component_of.len()];
-        let sums = Sums::new(scenario.guarantee == Guarantee::ExactlyOnce);
-        let last_wins = scenario.cluster.table_nodes > 0;
-        Direct { written, sums, last_wins, ..Direct::default() }
+        let exactly_once = scenario.guarantee == Guarantee::ExactlyOnce;
+        let (sums, last_wins) = (Sums::new(exactly_once), scenario.cluster.table_nodes > 0);
+        Direct { written, sums, last_wins, exactly_once, ..Direct::default() }
     }
 
     /// A new generation: what the old one wrote since the last completed checkpoint comes again.
     pub(crate) fn granted(&mut self, dataflow: &Dataflow) {
-        for (task, written) in (0..=u16::MAX).map(TaskId).zip(&mut self.written) {
-            if of_component(dataflow, task).is_some_and(|(_, how)| how.repeats()) {
-                self.repeated += written.len() as u64;
+        for at in 0..self.written.len() {
+            for write in std::mem::take(&mut self.written[at]) {
+                self.roll_back(TaskId(at as u16), write, dataflow);
             }
-            written.clear();
+        }
+    }
+
+    /// A visible write will never be covered by a checkpoint.
+    fn roll_back(&mut self, task: TaskId, (key, (.., print)): (Key, Output), dataflow: &Dataflow) {
+        match of_component(dataflow, task) {
+            Some((_, how)) if how.repeats() => self.repeated += 1,
+            Some((component, Delivery::Idempotent)) => {
+                self.rolled_back.insert((component, key, print));
+            }
+            _ => {}
         }
     }
 
@@ -138,10 +153,7 @@ impl Direct {
         match self.written.get_mut(usize::from(task.0)) {
             Some(written) if newest => written.push_back(write),
             // A generation that is over wrote what the new one writes, too.
-            _ if of_component(dataflow, task).is_some_and(|(_, how)| how.repeats()) => {
-                self.repeated += 1
-            }
-            _ => {}
+            _ => self.roll_back(task, write, dataflow),
         }
     }
 
@@ -201,7 +213,7 @@ impl Direct {
         &mut self,
         dataflow: &Dataflow,
         visible: &[Due],
-        due: Vec<Due>,
+        (due, generation): (Vec<Due>, Generation),
         findings: &mut Findings,
     ) {
         for Due { task, outputs, sums } in due {
@@ -221,16 +233,40 @@ impl Direct {
             }
             sums.iter().for_each(|(key, value)| self.sums.add((component, *key), *value));
             if how == Delivery::Idempotent {
-                self.due.extend(outputs.into_iter().map(|(key, mine)| ((component, key), mine)));
+                let row = |(key, mine)| ((component, key), (mine, generation));
+                self.due.extend(outputs.into_iter().map(row));
             }
         }
+    }
+
+    /// Whether a row is from a write that was rolled back, and later than the oracle's last one.
+    fn is_rolled_back(&self, (component, key): (u16, Key), row: &Row) -> bool {
+        let is_later = |(due, generation): &(Output, Generation)| {
+            due.2 != row.print && *generation <= row.generation
+        };
+        self.rolled_back.contains(&(component, key, row.print))
+            && self.due.get(&(component, key)).is_none_or(is_later)
+    }
+
+    /// The rows that only a write which was rolled back accounts for.
+    pub(crate) fn stale(&self) -> impl Iterator<Item = (&(u16, Key), &Row)> {
+        self.rows.iter().filter(|(key, row)| self.is_rolled_back(**key, row))
     }
 
     /// At the end of a run whose whole input is covered: the rows are the oracle's.
     pub(crate) fn finish(&self, dataflow: &Dataflow, findings: &mut Findings) {
         self.sums.finish(dataflow, findings);
-        for (&(component, key), &(root, _, expected)) in &self.due {
+        let stale = self.stale().next().filter(|_| self.exactly_once);
+        if let Some((&(component, key), row)) = stale {
+            let (component, generation) = (ComponentId(component), row.generation);
+            let what = Finding::RowRolledBack { component, key, generation };
+            findings.report(dataflow.subject_of(component), what, []);
+        }
+        for (&(component, key), &((root, _, expected), _)) in &self.due {
             let row = self.rows.get(&(component, key));
+            if row.is_some_and(|row| self.is_rolled_back((component, key), row)) {
+                continue;
+            }
             let component = ComponentId(component);
             let what = match row {
                 None => Finding::RowMissing { component, key, root },
@@ -241,7 +277,10 @@ impl Direct {
             };
             findings.report(dataflow.subject_of(component), what, []);
         }
-        let stranger = self.rows.iter().find(|(key, _)| !self.due.contains_key(key));
+        let stranger = self
+            .rows
+            .iter()
+            .find(|(key, row)| !self.due.contains_key(key) && !self.is_rolled_back(**key, row));
         if let Some((&(component, key), row)) = stranger {
             let (component, generation) = (ComponentId(component), row.generation);
             let what = Finding::RowUnexpected { component, key, generation };

@@ -4,14 +4,14 @@
 //!
 //! Does not verify: values, order, or that *all* children of a record arrived (the oracle does);
 //! records that no completed checkpoint has passed (they are pending, not lost). Below the second
-//! step of a tree, child numbers of one record may collide: there only a record that counts in two
-//! checkpoints is a duplicate.
+//! step of a tree there are too many child numbers to keep them for the sake of exactly-once: there
+//! only an update for a record that an earlier checkpoint has covered in full is a duplicate.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use stormglass_engine::api::topology::{Component, ComponentKind, Grouping, Input};
-use stormglass_engine::model::ids::{CheckpointId, Child, Partition, Root, TaskId};
+use stormglass_engine::model::ids::{CheckpointId, Child, ComponentId, Partition, Root, TaskId};
 
 use super::history::{Entry, History};
 use super::outputs::Output;
@@ -23,13 +23,36 @@ use crate::outcome::DuplicateFacts;
 
 pub(crate) use crate::checkers::marks::{Track, duplicates};
 
-/// Child numbers are distinct this many steps below the root.
+/// Child numbers are kept up to this number of steps below the root.
 const EXACT_DEPTH: u32 = 2;
+
+/// Records that the last completed checkpoint covers.
+pub(crate) struct Covered<'a> {
+    /// By component, then partition: the next offset of a spout.
+    pub(crate) positions: &'a [Vec<u64>],
+    /// Records below those offsets of which the checkpoint holds tuples in flight.
+    pub(crate) in_flight: BTreeSet<Root>,
+}
+
+impl Covered<'_> {
+    /// The offset that all spouts which bring a partition to a component have reached.
+    fn end(&self, dataflow: &Dataflow, at: ComponentId, partition: Partition) -> u64 {
+        let of =
+            |spout: ComponentId| self.positions[usize::from(spout.0)].get(usize::from(partition.0));
+        dataflow.readers(at, partition).filter_map(of).min().copied().unwrap_or(0)
+    }
+    /// Whether no tuple of a record is still to come at a component.
+    fn has(&self, dataflow: &Dataflow, at: ComponentId, root: Root) -> bool {
+        root.offset() < self.end(dataflow, at, root.partition()) && !self.in_flight.contains(&root)
+    }
+}
 
 /// Which records count where.
 #[derive(Clone, Debug)]
 pub(crate) struct Lineage {
     dataflow: Arc<Dataflow>,
+    /// Whether a duplicate is a violation. Otherwise duplicates are counted.
+    exactly_once: bool,
     /// By component.
     books: Arc<Vec<Book>>,
 }
@@ -52,7 +75,7 @@ struct Book {
 
 impl Lineage {
     /// Nothing counts yet.
-    pub(crate) fn new(dataflow: Arc<Dataflow>, partitions: usize) -> Self {
+    pub(crate) fn new(dataflow: Arc<Dataflow>, partitions: usize, exactly_once: bool) -> Self {
         let components = dataflow.topology.components();
         let book = |component: &Component| {
             let timed = |input: &Input| dataflow.topology.is_timed(input);
@@ -63,7 +86,12 @@ impl Lineage {
             Book { tracks, excused, broadcasts, counted: 0, repeated: 0 }
         };
         let books = Arc::new(components.iter().map(book).collect());
-        Lineage { dataflow, books }
+        Lineage { dataflow, exactly_once, books }
+    }
+
+    /// Whether the child numbers of a component's inputs are kept.
+    fn is_exact(&self, component: usize) -> bool {
+        self.dataflow.parts[component].depth <= EXACT_DEPTH || !self.exactly_once
     }
 
     /// What counts already. Both topologies have the same components.
@@ -88,13 +116,14 @@ impl Lineage {
         &mut self,
         checkpoint: CheckpointId,
         history: &History,
-        exactly_once: bool,
+        before: &Covered<'_>,
         findings: &mut Findings,
     ) {
         let dataflow = Arc::clone(&self.dataflow);
-        let books = Arc::make_mut(&mut self.books);
         for component in dataflow.topology.components() {
-            let exact = dataflow.parts[id(component)].depth <= EXACT_DEPTH;
+            let exact = self.is_exact(id(component));
+            let is_over = |root| before.has(&dataflow, component.id, root);
+            let books = Arc::make_mut(&mut self.books);
             let book = &mut books[id(component)];
             let (mut twice, mut ends) = (None, Vec::new());
             for task in component.tasks() {
@@ -102,7 +131,7 @@ impl Lineage {
                 let Some(mark) = of_task.mark(checkpoint) else { continue };
                 let pieces = || of_task.entries.until(mark.entries);
                 for piece in pieces().filter(|_| component.is_keyed()) {
-                    let again = book.fold_all(&dataflow, piece, exact);
+                    let again = book.fold_all(&dataflow, piece, exact, is_over);
                     twice = twice.or(again.map(|entry| (task, *entry)));
                 }
                 let ended = pieces().filter(|_| of_task.has_ends).flatten();
@@ -112,7 +141,7 @@ impl Lineage {
                 book.settle(&dataflow, component, checkpoint, history);
             }
             excuse(&dataflow, component, &ends, books);
-            if let Some((task, entry)) = twice.filter(|_| exactly_once) {
+            if let Some((task, entry)) = twice.filter(|_| self.exactly_once) {
                 let finding = Finding::CountedTwice {
                     task,
                     tuple: entry.tuple(),
@@ -133,7 +162,7 @@ impl Lineage {
     /// Counts outputs that became visible. Returns the first that was visible before.
     pub(crate) fn published(&mut self, task: TaskId, outputs: &[Output]) -> Option<TupleId> {
         let component = *self.dataflow.component_of.get(usize::from(task.0))?;
-        let exact = self.dataflow.parts[usize::from(component)].depth <= EXACT_DEPTH;
+        let exact = self.is_exact(usize::from(component));
         let book = &mut Arc::make_mut(&mut self.books)[usize::from(component)];
         book.counted += outputs.len() as u64;
         let track = book.tracks.first_mut()?;
@@ -170,20 +199,14 @@ impl Lineage {
             if let ComponentKind::Sink(_) = component.kind {
                 let book = &mut books[id(component)];
                 (book.tracks, book.counted) = (visible.tracks.clone(), visible.counted);
-                book.tracks.iter_mut().for_each(|track| track.copies = track.copies.max(1) + 1);
+                book.tracks.iter_mut().for_each(|track| track.repeats += 1);
             }
         }
     }
 
     /// At the end: what of the records that completed checkpoints passed counts nowhere?
     /// Records of which something was on its way in the last one are pending, not lost.
-    /// `passed[component][partition]` is the offset that a spout's completed checkpoints reached.
-    pub(crate) fn finish(
-        &self,
-        passed: &[Vec<u64>],
-        on_the_way: &BTreeSet<Root>,
-        findings: &mut Findings,
-    ) {
+    pub(crate) fn finish(&self, covered: &Covered<'_>, findings: &mut Findings) {
         for component in self.dataflow.topology.in_order() {
             let book = &self.books[id(component)];
             if book.tracks.is_empty() {
@@ -191,11 +214,7 @@ impl Lineage {
             }
             let (mut lost, mut first) = (0, Vec::new());
             for partition in 0..book.excused.0.len() {
-                let upstream = &self.dataflow.parts[id(component)].upstream;
-                let of_spout = |(at, spout): (usize, &Vec<u64>)| {
-                    upstream[at].then(|| spout.get(partition).copied())?
-                };
-                let end = passed.iter().enumerate().filter_map(of_spout).max().unwrap_or(0);
+                let end = covered.end(&self.dataflow, component.id, Partition(partition as u16));
                 let seen = self.seen(component, partition as u16, end);
                 let holes = (0..).step_by(64).zip(&seen).filter(|(_, word)| **word != u64::MAX);
                 let missing = holes.flat_map(|(from, word)| {
@@ -203,7 +222,7 @@ impl Lineage {
                 });
                 for offset in missing {
                     let root = Root::new(Partition(partition as u16), offset);
-                    if !on_the_way.contains(&root) {
+                    if !covered.in_flight.contains(&root) {
                         lost += 1;
                         first.extend(Some(root).filter(|_| first.len() < 5));
                     }
@@ -236,6 +255,7 @@ impl Book {
         dataflow: &Dataflow,
         all: &'e [Entry],
         exact: bool,
+        is_over: impl Fn(Root) -> bool,
     ) -> Option<&'e Entry> {
         let mut first = None;
         // Inputs come in batches.
@@ -255,7 +275,7 @@ impl Book {
             self.counted += 1;
             let is_new = from.1.as_mut().is_none_or(|track| match exact {
                 true => track.mark(entry.root, entry.child),
-                false => !track.has(entry.root, Child::ROOT),
+                false => !(track.has(entry.root, Child::ROOT) && is_over(entry.root)),
             });
             if !is_new {
                 self.repeated += 1;
@@ -265,7 +285,7 @@ impl Book {
         first
     }
 
-    /// Where child numbers may collide, records are marked after the whole checkpoint is folded.
+    /// Where child numbers are not kept, records are marked after the whole checkpoint is folded.
     fn settle(
         &mut self,
         dataflow: &Dataflow,

@@ -1,5 +1,5 @@
 //! What the user's own spouts and bolts make of the input, in the order in which tasks consumed it.
-//! A tuple is known by its emitter and its name, so it does not matter where it went.
+//! A tuple is known by its name at the component that gets it, so the task does not matter.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 use stormglass_engine::api::component::Record;
 use stormglass_engine::api::time::BEGINNING;
-use stormglass_engine::api::topology::{Component, Grouping, Input};
+use stormglass_engine::api::topology::{Component, Grouping};
 use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::model::ids::{Child, Partition, Root, TaskId};
 
@@ -28,7 +28,7 @@ pub(super) struct Values {
     remembered: Vec<Vec<Value>>,
     /// By component; none unless keyed.
     tables: Vec<Option<Arc<Table>>>,
-    /// By emitting component, then partition: what somebody is still to consume.
+    /// By receiving component, then partition: tuples that are not consumed yet.
     sent: Vec<Vec<Sent>>,
     /// Results depend on time, on chance or on the user's own routing.
     pub(super) blind: bool,
@@ -45,10 +45,9 @@ struct Sent {
 #[derive(Clone, Debug)]
 struct Emitted {
     child: Child,
-    stream: u16,
+    /// Position of the receiver's subscription.
+    input: u16,
     values: Arc<[Value]>,
-    /// How many tasks get it.
-    takers: u32,
 }
 
 impl Sent {
@@ -147,21 +146,18 @@ impl Values {
     pub(super) fn execute(
         &mut self,
         task: TaskId,
-        tuples: impl Iterator<Item = (u16, TupleId)>,
+        tuples: impl Iterator<Item = TupleId>,
     ) -> Option<TupleId> {
         let dataflow = Arc::clone(&self.dataflow);
         let component = dataflow.topology.component_of(task);
         let feeds = Feed::all(&dataflow.topology, component);
         let mut invented = None;
-        for (from, tuple) in tuples {
-            let Some(Emitted { stream, values, .. }) = self.take(from, tuple) else {
+        for tuple in tuples {
+            let Some(Emitted { input, values, .. }) = self.take(component, tuple) else {
                 invented = invented.or((!self.blind).then_some(tuple));
                 continue;
             };
-            let is_it = |of: &Input| of.from.0 == from && of.stream.0 == stream;
-            let at = component.inputs.iter().position(is_it);
-            let feed = &feeds[at.expect("only what a component subscribes to is sent to it")];
-            self.step(component, task, feed, tuple, &values);
+            self.step(component, task, &feeds[usize::from(input)], tuple, &values);
         }
         invented
     }
@@ -199,20 +195,15 @@ impl Values {
 
     /// The fingerprint of what a sink publishes of a tuple; none if nobody had sent it.
     pub(super) fn publish(&mut self, sink: &Component, tuple: TupleId) -> Option<u64> {
-        let mut from = sink.inputs.iter().map(|input| input.from.0);
-        let sent = from.find_map(|from| self.take(from, tuple))?;
-        Some(fingerprint(&sent.values))
+        Some(fingerprint(&self.take(sink, tuple)?.values))
     }
 
-    fn take(&mut self, from: u16, TupleId { root, child }: TupleId) -> Option<Emitted> {
-        let of_partition = self.sent[usize::from(from)].get_mut(usize::from(root.partition().0))?;
+    fn take(&mut self, by: &Component, TupleId { root, child }: TupleId) -> Option<Emitted> {
+        let sent = &mut self.sent[usize::from(by.id.0)];
+        let of_partition = sent.get_mut(usize::from(root.partition().0))?;
         let at = root.offset().checked_sub(of_partition.first)? as usize;
         let of_record = of_partition.records.get_mut(at)?;
         let at = of_record.iter().position(|sent| sent.child == child)?;
-        of_record[at].takers -= 1;
-        if of_record[at].takers > 0 {
-            return Some(of_record[at].clone());
-        }
         let taken = of_record.swap_remove(at);
         while of_partition.records.front().is_some_and(SmallVec::is_empty) {
             of_partition.records.pop_front();
@@ -224,29 +215,27 @@ impl Values {
     /// An execution is over: its emissions have names by their order.
     fn emitted(&mut self, out: Emissions<'_>, input: TupleId) {
         self.blind |= out.asked;
-        let from = out.component.id.0;
-        let outlets = &self.dataflow.parts[usize::from(from)].outlets;
+        let outlets = &self.dataflow.parts[usize::from(out.component.id.0)].outlets;
+        let (partition, offset) = (usize::from(input.root.partition().0), input.root.offset());
         for (number, (stream, direct, values)) in (0..).zip(out.all) {
-            let mut takers = 0;
             for outlet in outlets.iter().filter(|outlet| outlet.stream == stream) {
-                takers += match (&outlet.grouping, direct) {
-                    (Grouping::All, None) => u32::from(outlet.tasks),
+                let copies = match (&outlet.grouping, direct) {
+                    (Grouping::All, None) => outlet.tasks,
                     (Grouping::Direct, Some(task)) => {
-                        u32::from(task.0.wrapping_sub(outlet.first) < outlet.tasks)
+                        u16::from(task.0.wrapping_sub(outlet.first) < outlet.tasks)
                     }
                     (Grouping::Direct, None) | (_, Some(_)) => 0,
                     (Grouping::Custom(_), None) => {
                         self.blind = true;
-                        1
+                        0
                     }
                     _ => 1,
                 };
-            }
-            if takers > 0 {
-                let child = input.child.step(number);
-                let of_partition = usize::from(input.root.partition().0);
-                self.sent[usize::from(from)][of_partition]
-                    .add(input.root.offset(), Emitted { child, stream, values, takers });
+                for copy in 0..copies {
+                    let child = outlet.child_at(input.child.step(number), copy);
+                    let tuple = Emitted { child, input: outlet.input, values: Arc::clone(&values) };
+                    self.sent[usize::from(outlet.to)][partition].add(offset, tuple);
+                }
             }
         }
     }

@@ -40,7 +40,8 @@ impl Out<'_> {
         self.used[usize::from(stream.0)] = true;
         for (_, input, router) in self.routers.iter_mut().filter(|r| r.2.stream == stream) {
             let input = *input;
-            let mut deliver = |to: TaskId, hash: i32| {
+            let mut deliver = |router: &Router, to: TaskId, hash: i32| {
+                let child = router.child_at(child, to);
                 let item = Item::Tuple { root, child, hash, input, values: values.to_vec() };
                 self.channels[usize::from(to.0)].push_back(item);
             };
@@ -51,17 +52,17 @@ impl Out<'_> {
                         router.refresh_load(|to| (word >> (to.0 % 40)) as u32 % FULL_LOAD);
                     }
                     match router.route(values) {
-                        Route::One(to, hash) => deliver(to, hash),
+                        Route::One(to, hash) => deliver(router, to, hash),
                         Route::Drawn(to, index) => {
-                            deliver(to, 0);
+                            deliver(router, to, 0);
                             self.answers.push(index.into());
                         }
                         Route::Several(targets) => {
-                            targets.into_iter().for_each(|to| deliver(to, 0));
+                            targets.into_iter().for_each(|to| deliver(router, to, 0));
                         }
                     }
                 }
-                Some(task) if router.takes_direct(task) => deliver(task, 0),
+                Some(task) if router.takes_direct(task) => deliver(router, task, 0),
                 Some(_) => {}
             }
         }

@@ -1,7 +1,7 @@
 //! Where the oracle runs user code: its own collector, over lanes and arenas of its own.
 
 use stormglass_engine::api::time::BEGINNING;
-use stormglass_engine::api::topology::{Component, Grouping};
+use stormglass_engine::api::topology::{Component, Grouping, Topology};
 use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::model::ids::{Child, Root, TaskId};
 
@@ -52,6 +52,10 @@ impl Sent {
     pub(crate) fn tuple(&self) -> TupleId {
         TupleId { root: self.root, child: self.child }
     }
+    /// The emission as it arrives over an outlet at the task with this index.
+    fn at(self, outlet: &Outlet, index: u16) -> Sent {
+        Sent { child: outlet.child_at(self.child, index), ..self }
+    }
     /// As it waits elsewhere, if its values are kept.
     pub(crate) fn waiting(&self) -> Option<Waiting> {
         let Sent { root, arity, input, .. } = *self;
@@ -94,7 +98,7 @@ pub(crate) struct Lane {
 
 impl Lane {
     /// Whether it was taken: as a rule it is the one that was taken next.
-    fn took(&self, root: Root, child: Child) -> bool {
+    fn took(&self, TupleId { root, child }: TupleId) -> bool {
         let name = (root, child);
         self.taken.get(self.sent.len()) == Some(&name) || self.taken.contains(&name)
     }
@@ -120,6 +124,7 @@ pub(crate) enum Wrong {
 
 /// What one task emits with.
 pub(crate) struct Emitter<'a> {
+    pub(crate) topology: &'a Topology,
     pub(crate) part: &'a Part,
     pub(crate) component: &'a Component,
     /// By outlet.
@@ -253,7 +258,8 @@ impl<'a> OracleCollector<'a> {
     fn send_to(&mut self, index: u16, hash: i32, values: &[Value]) {
         let (outlet, printed) = (&self.emitter.part.outlets[0], self.emitter.part.printed[0]);
         let contents = keep(values, printed, self.emitter.arena).with(hash);
-        let (root, child, arity) = (self.root, self.next_child(), values.len() as u16);
+        let child = outlet.child_at(self.next_child(), index);
+        let (root, arity) = (self.root, values.len() as u16);
         self.streams_used |= 1;
         let lane = &mut self.emitter.lanes[lane(outlet, self.emitter.index, index)];
         lane.sent.push(Sent { root, child, arity, contents, input: outlet.input });
@@ -308,7 +314,7 @@ impl<'a> OracleCollector<'a> {
         let time = fields.index_of("time").and_then(|at| values[at].as_int());
         self.emitter.late.push(LateRecord {
             component: component.name.to_string(),
-            record: self.root.to_string(),
+            record: self.emitter.topology.record_name(self.root),
             time: time.unwrap_or(BEGINNING),
             watermark: self.watermark,
         });
@@ -355,7 +361,7 @@ impl<'a> OracleCollector<'a> {
         };
         let reached = !to.is_empty();
         to.for_each(|index| {
-            emitter.lanes[lane(outlet, emitter.index, index)].sent.push(tuple);
+            emitter.lanes[lane(outlet, emitter.index, index)].sent.push(tuple.at(outlet, index));
         });
         reached
     }
@@ -381,14 +387,16 @@ impl Emitter<'_> {
         };
         let lanes = &mut *self.lanes;
         let at = |index: u16| lane(outlet, self.index, index);
-        let took = |index: &u16| lanes[at(*index)].took(tuple.root, tuple.child);
+        let took = |index: &u16| lanes[at(*index)].took(tuple.at(outlet, *index).tuple());
         let lost = due.iter().copied().find(|index| !took(index));
         // What nobody took at all is missed when the channel is looked at.
         let wrong = lost.and_then(|lost| {
             let mut others = (0..outlet.tasks).filter(|index| !due.contains(index));
-            others.find(took).map(|got| Wrong::Target(got, lost))
+            let name = tuple.at(outlet, lost).tuple();
+            let got = others.find(|other| took(other) || lanes[at(*other)].took(name));
+            got.map(|got| Wrong::Target(got, lost))
         });
-        due.iter().for_each(|index| lanes[at(*index)].sent.push(tuple));
+        due.iter().for_each(|index| lanes[at(*index)].sent.push(tuple.at(outlet, *index)));
         wrong
     }
 }

@@ -189,6 +189,7 @@ impl Oracle {
         let mut arena = std::mem::take(&mut scratch.arenas[id]);
         let answers = replay.answers();
         let emitter = Emitter {
+            topology: &replay.dataflow.topology,
             part: &replay.dataflow.parts[id],
             component: replay.component,
             ways: &mut stage.ways,
@@ -226,15 +227,10 @@ impl Oracle {
                     let (outputs, sums) =
                         replay.direct(&scratch.arenas, out.emitter.lanes, &mut self.results[id])?;
                     if replay.dataflow.topology.has_commutative_outputs() {
-                        let keyed = matches!(
-                            replay.component.kind,
-                            ComponentKind::Sink(Delivery::Idempotent)
-                        );
-                        let results = &mut self.results[id];
-                        outputs.iter().for_each(|(key, (.., print))| match keyed {
-                            true => results.write(*key, *print),
-                            false => results.publish(*print),
-                        });
+                        let (results, sink) = (&mut self.results[id], replay.component);
+                        outputs
+                            .iter()
+                            .for_each(|(key, output)| _ = results.add(sink, *key, output.2));
                     }
                     self.direct.push(Due { task: replay.task, outputs, sums });
                 }
@@ -242,7 +238,8 @@ impl Oracle {
                     let outputs =
                         replay.sink(&scratch.arenas, out.emitter.lanes, &mut self.results[id])?;
                     if replay.dataflow.topology.has_commutative_outputs() {
-                        outputs.iter().for_each(|output| self.results[id].publish(output.2));
+                        let (results, sink) = (&mut self.results[id], replay.component);
+                        outputs.iter().for_each(|output| _ = results.add(sink, 0, output.2));
                     }
                     self.outputs.expect((replay.task, generation, replay.checkpoint), outputs);
                 }

@@ -1,7 +1,5 @@
 //! What a checkpoint leaves on its way between two tasks, and finds there in the next epoch.
 
-use std::collections::BTreeSet;
-
 use stormglass_engine::api::topology::Component;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::{Child, Root, TaskId};
@@ -13,6 +11,7 @@ use super::epoch::{EpochReplay, Judged, Scratch};
 use crate::checkers::finding::{Finding, TupleId, Violation, Witness};
 use crate::checkers::pending::Pending;
 use crate::checkers::recovery::barriers::history::InFlight;
+use crate::checkers::recovery::barriers::lineage::Covered;
 
 /// A tuple that was sent before a completed checkpoint and not executed before it.
 #[derive(Clone, Debug)]
@@ -25,9 +24,10 @@ pub(crate) struct Carried {
 }
 
 impl Oracle {
-    /// The records at the root of what the last completed checkpoint left on its way.
-    pub(crate) fn on_the_way(&self) -> BTreeSet<Root> {
-        self.carried.iter().map(|carried| carried.sent.root).collect()
+    /// The records that the last completed checkpoint covers.
+    pub(crate) fn covered(&self) -> Covered<'_> {
+        let in_flight = self.carried.iter().map(|carried| carried.sent.root).collect();
+        Covered { positions: &self.positions, in_flight }
     }
     /// Whether it left nothing, as far as it can tell.
     pub(crate) fn is_drained(&self) -> bool {
