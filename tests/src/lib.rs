@@ -13,6 +13,8 @@
 //!   `restart_strategies`: when a job that fails restarts, and when it gives up.
 //! * `production`: verdicts with the numbers of production. `reported`: healthy jobs that users
 //!   reported as broken. `fuzz`: scenarios and cases with values that nobody would think of.
+//! * `generated`: random jobs crossed with the features of the cluster. `combinations`: features
+//!   that once raised a false alarm together.
 //! * `repeatable`: what bolts keep where they should not. `any_order`: results that must not depend
 //!   on the order of the input.
 //! * `regressions`: bugs that campaigns found; `pinned`: cases kept as files; `shrinking`: how they
@@ -23,8 +25,9 @@
 //! * `tidy`: layers, maps and style, read off the sources. `bans`: what clippy must refuse.
 //!
 //! In reading order: [`runs`] makes runs short enough for a test; [`parting`] says
-//! where two of them part; [`sources`] reads the tree.
+//! where two of them part; [`sources`] reads the tree; [`generated`] draws jobs.
 
+pub mod generated;
 pub mod parting;
 pub mod production;
 pub mod runs;

@@ -1,0 +1,222 @@
+//! The dimensions of the cluster that every job is crossed with.
+
+use stormglass_engine::api::topology::{Component, ComponentKind};
+use stormglass_scenarios::problem::Problem;
+
+use super::{Alternative, Draft};
+
+/// Alternatives that consist of settings, or of a function that makes them.
+macro_rules! alternatives {
+    (@apply [$($setting:expr),*]) => { |draft| draft.set_all(&[$($setting),*]) };
+    (@apply ($apply:expr)) => { $apply };
+    ($($name:literal, $weight:literal: $apply:tt,)*) => {
+        &[$(($name, $weight, alternatives!(@apply $apply))),*]
+    };
+}
+
+/// The dimensions, in the order in which they are drawn. Later ones give way to earlier ones.
+const DIMENSIONS: &[(&str, &[Alternative])] = &[
+    ("recovery", RECOVERY),
+    ("medium", MEDIUM),
+    ("arrivals", ARRIVALS),
+    ("sink", SINK),
+    ("backend", BACKEND),
+    ("storage", STORAGE),
+    ("flow", FLOW),
+    ("restart", RESTART),
+    ("operation", OPERATION),
+    ("fault", FAULT),
+];
+
+pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Problem> {
+    let (workers, interval) = (draft.between(2, 4), *draft.any(&["'300ms'", "'1s'"]));
+    draft.set("cluster.workers", workers);
+    draft.set("checkpoint.interval", interval);
+    let coordinators = draft.weighted("coordinators", &[("one", 2, 1), ("three", 1, 3)]);
+    draft.set("cluster.coordinators", coordinators);
+    DIMENSIONS.iter().try_for_each(|(dimension, all)| draft.cross(dimension, all))?;
+    match draft.has(("changes", "database")) {
+        true => draft.cross("copy of a database", COPY),
+        false => Ok(()),
+    }
+}
+
+const COPY: &[Alternative] = alternatives! {
+    "compared", 3: ["database.view = 'orders'"],
+    "not compared", 1: [],
+};
+
+const AT_LEAST_ONCE: &str = "guarantee = 'at-least-once'";
+const TIMEOUT: &str = "acking.message-timeout = '3s'";
+
+const RECOVERY: &[Alternative] = alternatives! {
+    "aligned", 3: [],
+    "concurrent", 1: ["checkpoint.max-concurrent = 3", "checkpoint.interval = '100ms'"],
+    "unaligned", 3: ["checkpoint.alignment = 'unaligned'"],
+    "unaligned after a timeout", 1:
+        ["checkpoint.alignment = 'unaligned'", "checkpoint.aligned-timeout = '5ms'"],
+    "at-least-once checkpoints", 2: ["checkpoint.mode = 'at-least-once'", AT_LEAST_ONCE],
+    "micro-batches", 2: ["recovery = 'micro-batches'"],
+    "transactional micro-batches", 1:
+        ["recovery = 'micro-batches'", "micro-batches.spout = 'transactional'"],
+    "changelog", 2: ["recovery = 'changelog'"],
+    "standby replicas", 1: ["recovery = 'changelog'", "changelog.standby-replicas = 1"],
+    "active replication", 2: ["recovery = 'active-replication'"],
+    "stateful bolts", 3: ["recovery = 'stateful-bolts'", AT_LEAST_ONCE, TIMEOUT],
+    "acking", 2: ["recovery = 'acking'", AT_LEAST_ONCE, TIMEOUT],
+    "at-most-once", 1: ["recovery = 'acking'", "guarantee = 'at-most-once'"],
+    "replay", 2: ["recovery = 'replay'", "replay.window = '2s'", AT_LEAST_ONCE, TIMEOUT],
+};
+
+const MEDIUM: &[Alternative] = alternatives! {
+    "as it is", 5: [],
+    "three brokers", 1: ["cluster.brokers = 3"],
+    "spout", 1: (|draft| medium(draft, "spout")),
+    "local files", 1: (|draft| medium(draft, "local-files")),
+    "stored files", 1: (|draft| medium(draft, "stored-files")),
+    "growing files", 1: (|draft| {
+        medium(draft, "growing-files");
+        draft.set_all(&["cluster.writers = 2", "files.records = 30"]);
+    }),
+    "queue", 4: (|draft| medium(draft, "queue")),
+};
+
+fn medium(draft: &mut Draft<'_>, name: &str) {
+    draft.set("input.medium", format!("'{name}'"));
+}
+
+const ARRIVALS: &[Alternative] = alternatives! {
+    "even", 9: [],
+    "bursts", 1: ["input.burst = { times = 5, every = '1s', for = '200ms' }"],
+    "repeats", 1: ["input.repeats = '10%'"],
+    "endless", 1: ["input.endless = true"],
+};
+
+const SINK: &[Alternative] = alternatives! {
+    "as it is", 4: [],
+    "transactional", 1: (|draft| sinks(draft, "transactional")),
+    "aggregating", 1: (|draft| sinks(draft, "aggregating")),
+    "plain", 2: (|draft| sinks(draft, "plain")),
+    "idempotent", 2: (|draft| sinks(draft, "idempotent")),
+    "database", 1: ["sink.database = true"],
+    "upserts into a database", 1: (|draft| {
+        sinks(draft, "idempotent");
+        draft.set("sink.database", true);
+    }),
+    "distributed table", 1: (|draft| {
+        sinks(draft, "idempotent");
+        draft.set("cluster.table-nodes", 3);
+    }),
+    "queue", 2: ["sink.queue = {}"],
+};
+
+/// Gives all sinks a kind, and claims what that can guarantee.
+fn sinks(draft: &mut Draft<'_>, kind: &str) {
+    for sink in components(draft, |of| matches!(of.kind, ComponentKind::Sink(_))) {
+        draft.set(&format!("topology.sinks.{sink}"), format!("'{kind}'"));
+    }
+    let is_exact = match kind {
+        "plain" => false,
+        "idempotent" => draft.repeats_keys,
+        _ => true,
+    };
+    if !is_exact && !draft.job.settings.contains_key("guarantee") {
+        draft.set_all(&[AT_LEAST_ONCE]);
+    }
+}
+
+/// Names of the components for which `test` holds.
+fn components(draft: &Draft<'_>, test: fn(&Component) -> bool) -> Vec<String> {
+    let all = draft.topology.iter().flat_map(|topology| topology.components());
+    all.filter(|of| test(of)).map(|of| of.name.to_string()).collect()
+}
+
+const BACKEND: &[Alternative] = alternatives! {
+    "file", 2: [],
+    "incremental", 1: ["state.incremental = true"],
+    "memory", 1: ["state.backend = 'memory'"],
+    "log", 1: ["state.backend = 'log'"],
+    "log with a cache", 1: ["state.backend = 'log'", "state.incremental = true", "state.cache = 2"],
+    "embedded", 1: ["state.backend = 'embedded'"],
+    "remote", 1: ["state.backend = 'remote'"],
+    "remote with a cache", 1: ["state.backend = 'remote'", "state.cache = 2"],
+};
+
+const STORAGE: &[Alternative] = alternatives! {
+    "as it is", 4: [],
+    "replicated", 1: ["store.nodes = 3", "store.replication = 2"],
+    "objects", 1: ["store.objects = {}"],
+};
+
+const FLOW: &[Alternative] = alternatives! {
+    "as it is", 4: [],
+    "backpressure", 2: (|draft| {
+        let bolts = components(draft, |of| !of.inputs.is_empty());
+        let slow = draft.any(&bolts).clone();
+        draft.set(&format!("topology.cpu.{slow}"), "'5ms'");
+        draft.set_all(&["flow.batch = 2", "flow.credits = 4"]);
+    }),
+    "slow network", 1: ["network.latency = '1ms..40ms'"],
+    "thrift", 1: ["wire.thrift = 'compact'", "wire.compression = 'lz4'"],
+    "rare events", 1: ["rare-events = '50%'"],
+    "unusual settings", 1: ["unusual-settings = '30%'"],
+};
+
+const RESTART: &[Alternative] = alternatives! {
+    "at once", 8: [],
+    "after a delay", 1: ["restart-strategy.fixed-delay = { attempts = 100, delay = '1s' }"],
+    "without event time", 1: ["checkpoint.event-time = false"],
+};
+
+const OPERATION: &[Alternative] = alternatives! {
+    "none", 3: [],
+    "rebalance", 1: ["operation = [{ at = '20%..70%', rebalance = { workers = 1 } }]"],
+    "one executor", 1: (|draft| {
+        let all = components(draft, |_| true);
+        let component = draft.any(&all);
+        let rebalance = format!("rebalance.executors = {{ {component} = 1 }}");
+        draft.set("operation", format!("[{{ at = '20%..70%', {rebalance} }}]"));
+    }),
+    "leave", 1: ["operation = [{ at = '20%..70%', leave = { who = 'supervisor-2' } }]"],
+    "savepoint", 1: ["operation = [{ at = '20%..70%', savepoint = {} }]"],
+    "stop", 1: ["operation = [{ at = '85%..95%', stop-with-savepoint = {} }]"],
+    "deactivate", 1:
+        ["operation = [{ at = '20%..40%', deactivate = {} }, { at = '70%..90%', activate = {} }]"],
+    "rescale", 2: (|draft| {
+        for component in components(draft, |of| of.is_keyed() || of.inputs.is_empty()) {
+            let tasks = draft.between(1, 4);
+            draft.set(&format!("rescaled-from.{component}"), tasks);
+        }
+    }),
+};
+
+const FAULT: &[Alternative] = alternatives! {
+    "none", 1: [],
+    "worker crashes", 4: ["fault = [{ at = '20%..80%', crash = { who = 'worker-1' } }]"],
+    "workers crash", 2: ["fault = [{ at = '10%..80%', times = 3, crash = { who = 'worker' } }]"],
+    "worker pauses", 1:
+        ["fault = [{ at = '20%..70%', pause = { who = 'worker-1', for = '1s..15s' } }]"],
+    "worker is isolated", 1:
+        ["fault = [{ at = '20%..70%', isolate = { who = 'worker-1', for = '1s..15s' } }]"],
+    "crash in a checkpoint", 2: (|draft| {
+        let phase = draft.any(&["pre-committed", "committing"]);
+        let aimed = format!("on = {{ phase = '{phase}', since = '20%' }}");
+        let crash = |when: &str| format!("    {{ {when}, crash = {{ who = 'worker-1' }} }},\n");
+        draft.set("fault", format!("[\n{}{}]", crash(&aimed), crash("at = '70%..80%'")));
+    }),
+    "swarm", 3: [
+        "fault = [{ at = '20%..80%', crash = { who = 'worker-1' } }]",
+        "chaos = [{ swarm = { kinds = '5%..15%', each = '1..2', triggered = '30%' } }]"
+    ],
+    "leader crashes", 1: (|draft| with_a_worker(draft, "leader")),
+    "broker crashes", 1: (|draft| with_a_worker(draft, "broker")),
+    "store crashes", 1: (|draft| with_a_worker(draft, "store")),
+    "receiver crashes", 1: (|draft| with_a_worker(draft, "receiver")),
+};
+
+/// A service crashes, and a worker before or after it.
+fn with_a_worker(draft: &mut Draft<'_>, service: &str) {
+    let crash =
+        |who| format!("{{ at = '20%..80%', crash = {{ who = '{who}', down = '200ms..2s' }} }}");
+    draft.set("fault", format!("[\n    {},\n    {},\n]", crash(service), crash("worker-1")));
+}

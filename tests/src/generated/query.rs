@@ -1,0 +1,186 @@
+//! Random queries in SQL: operators in event time, then operators that update their results.
+
+use super::Draft;
+use super::records::{self, DISORDER};
+
+/// Operators on rows `(k, v, ts)` that are only inserted, and whose `ts` is event time. `{x}` is
+/// the input, `{y}` a second one.
+const TIMED: &[(&str, &str)] = &[
+    ("filter", "SELECT k, v, ts FROM {x} WHERE v % 3 <> 0"),
+    ("projection", "SELECT MOD(k + v, 5) AS k, v, ts FROM {x}"),
+    ("union all", "SELECT k, v, ts FROM {x} UNION ALL SELECT k, v, ts FROM {y}"),
+    (
+        "tumbling window",
+        "SELECT k, MAX(v) AS v, window_time AS ts
+    FROM TABLE(TUMBLE(TABLE {x}, DESCRIPTOR(ts), INTERVAL '1' SECOND))
+    GROUP BY k, window_start, window_end, window_time",
+    ),
+    (
+        "sliding window",
+        "SELECT k, SUM(v) AS v, window_time AS ts
+    FROM TABLE(HOP(TABLE {x}, DESCRIPTOR(ts), INTERVAL '1' SECOND, INTERVAL '2' SECOND))
+    GROUP BY k, window_start, window_end, window_time",
+    ),
+    (
+        "cumulating window",
+        "SELECT k, MIN(v) AS v, window_time AS ts
+    FROM TABLE(CUMULATE(TABLE {x}, DESCRIPTOR(ts), INTERVAL '1' SECOND, INTERVAL '3' SECOND))
+    GROUP BY k, window_start, window_end, window_time",
+    ),
+    (
+        "interval join",
+        "SELECT x.k, y.v, x.ts FROM {x} x JOIN {y} y ON x.k = y.k AND x.v <= y.v
+    AND y.ts BETWEEN x.ts AND x.ts + INTERVAL '0.2' SECOND",
+    ),
+    (
+        "over",
+        "SELECT k, MAX(v) OVER (PARTITION BY k ORDER BY ts
+    RANGE BETWEEN INTERVAL '1' SECOND PRECEDING AND CURRENT ROW) AS v, ts FROM {x}",
+    ),
+];
+
+/// Operators that take such rows, and give rows `(k, v)`.
+const LEAVING_TIME: &[(&str, &str)] = &[
+    ("none", "SELECT k, v FROM {x}"),
+    (
+        "session window",
+        "SELECT k, SUM(v) AS v
+    FROM TABLE(SESSION(TABLE {x} PARTITION BY k, DESCRIPTOR(ts), INTERVAL '0.4' SECOND))
+    GROUP BY k, window_start, window_end",
+    ),
+    (
+        "first row",
+        "SELECT k, v FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k, v ORDER BY ts) AS n
+    FROM {x}) WHERE n = 1",
+    ),
+    (
+        "last row",
+        "SELECT k, v FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) AS n
+    FROM {x}) WHERE n = 1",
+    ),
+    (
+        "outer interval join",
+        "SELECT x.k, y.v FROM {x} x LEFT JOIN {y} y ON x.k = y.k
+    AND y.ts BETWEEN x.ts - INTERVAL '0.1' SECOND AND x.ts + INTERVAL '0.1' SECOND",
+    ),
+    (
+        "window join",
+        "SELECT x.k, y.v
+    FROM (SELECT * FROM TABLE(TUMBLE(TABLE {x}, DESCRIPTOR(ts), INTERVAL '0.3' SECOND))) x
+    JOIN (SELECT * FROM TABLE(TUMBLE(TABLE {y}, DESCRIPTOR(ts), INTERVAL '0.3' SECOND))) y
+    ON x.k = y.k AND x.window_start = y.window_start AND x.window_end = y.window_end",
+    ),
+    (
+        "window ranking",
+        "SELECT k, v FROM (SELECT k, v, ROW_NUMBER() OVER (PARTITION BY window_start, window_end
+    ORDER BY v DESC, k) AS n
+    FROM TABLE(TUMBLE(TABLE {x}, DESCRIPTOR(ts), INTERVAL '1' SECOND))) WHERE n <= 2",
+    ),
+    (
+        "temporal join",
+        "SELECT x.k, y.v FROM {x} x LEFT JOIN {versions} FOR SYSTEM_TIME AS OF x.ts y ON x.k = y.k",
+    ),
+    (
+        "pattern",
+        "SELECT k, v FROM {x} MATCH_RECOGNIZE (PARTITION BY k ORDER BY ts MEASURES B.v AS v
+    AFTER MATCH SKIP PAST LAST ROW PATTERN (A B) DEFINE A AS A.v < 5, B AS B.v >= 5)",
+    ),
+];
+
+/// The latest row of each key of `{y}`, for a temporal join.
+const VERSIONS: &str = "SELECT k, v, ts
+    FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) AS n FROM {y}) WHERE n = 1";
+
+/// Operators on rows `(k, v)` that may be updated and deleted.
+const UPDATING: &[(&str, &str)] = &[
+    ("group", "SELECT k, SUM(v) AS v FROM {x} GROUP BY k"),
+    ("having", "SELECT v AS k, MAX(k) AS v FROM {x} GROUP BY v HAVING COUNT(*) % 3 <> 0"),
+    ("distinct", "SELECT DISTINCT k, v FROM {x}"),
+    ("union all of tables", "SELECT k, v FROM {x} UNION ALL SELECT k, v FROM {y}"),
+    ("except", "SELECT k, v FROM {x} EXCEPT SELECT v, k FROM {y}"),
+    ("intersect", "SELECT k, v FROM {x} INTERSECT SELECT k, v FROM {y}"),
+    ("semi join", "SELECT k, v FROM {x} WHERE k IN (SELECT v FROM {y})"),
+    (
+        "join",
+        "SELECT x.k, y.v FROM {x} x JOIN (SELECT DISTINCT k, v FROM {y}) y
+    ON x.k = y.k AND x.v = y.v + 1",
+    ),
+    (
+        "full join",
+        "SELECT x.k, y.v FROM (SELECT DISTINCT k, v FROM {x}) x
+    FULL JOIN (SELECT DISTINCT k, v FROM {y}) y ON x.k = y.v AND x.v = y.k",
+    ),
+    (
+        "ranking",
+        "SELECT k, v FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY v DESC) AS n
+    FROM {x}) WHERE n <= 2",
+    ),
+];
+
+/// A script that is being drawn: views over views.
+#[derive(Default)]
+struct Script {
+    statements: Vec<String>,
+    /// Tables that no view reads yet.
+    unread: Vec<String>,
+    /// Tables and views in event time.
+    timed: Vec<String>,
+}
+
+impl Script {
+    fn view(&mut self, query: &str) -> String {
+        let name = format!("v{}", self.statements.len());
+        self.statements.push(format!("CREATE VIEW {name} AS {query};"));
+        name
+    }
+
+    /// Applies an operator. Its second input is a table that is not read yet, or else anything in
+    /// event time, which makes a diamond.
+    fn apply(&mut self, draft: &mut Draft<'_>, operator: &str, x: &str) -> String {
+        let mut query = operator.replace("{x}", x);
+        if query.contains("{y}") || query.contains("{versions}") {
+            let y = self.unread.pop().unwrap_or_else(|| draft.any(&self.timed).clone());
+            if query.contains("{versions}") {
+                query = query.replace("{versions}", &self.view(&VERSIONS.replace("{y}", &y)));
+            }
+            query = query.replace("{y}", &y);
+        }
+        self.view(&query)
+    }
+}
+
+fn operator(draft: &mut Draft<'_>, all: &[(&'static str, &'static str)]) -> &'static str {
+    let all: Vec<_> = all.iter().map(|(name, query)| (*name, 1, *query)).collect();
+    draft.weighted("clause", &all)
+}
+
+/// Draws a query with one to five operators.
+pub(super) fn draw(draft: &mut Draft<'_>) {
+    let mut script = Script::default();
+    for (name, topic) in ["a", "b", "c"].into_iter().zip(records::draw(draft)) {
+        script.statements.push(format!(
+            "CREATE TABLE {name} (k INT, v INT, ts TIMESTAMP(3),
+    WATERMARK FOR ts AS ts - INTERVAL '0.{DISORDER}' SECOND) WITH ('topic' = '{topic}');"
+        ));
+        script.timed.push(name.to_string());
+    }
+    script.unread = script.timed[1..].to_vec();
+    let mut last = script.timed[0].clone();
+    for _ in 0..draft.between(0, 2) {
+        let operator = operator(draft, TIMED);
+        last = script.apply(draft, operator, &last);
+        script.timed.push(last.clone());
+    }
+    for all in [LEAVING_TIME, UPDATING, UPDATING].iter().take(draft.between(1, 3) as usize) {
+        let operator = operator(draft, all);
+        last = script.apply(draft, operator, &last);
+    }
+    // Every topic needs a reader.
+    let others =
+        script.unread.iter().map(|table| format!("SELECT k, MAX(v) FROM {table} GROUP BY k"));
+    let query: Vec<String> =
+        [format!("SELECT k, v FROM {last}")].into_iter().chain(others).collect();
+    let (statements, query) = (script.statements.join("\n"), query.join("\nUNION ALL "));
+    draft.set("topology.name", "'query'");
+    draft.set("topology.sql", format!("\"\"\"\n{statements}\n{query}\n\"\"\""));
+}

@@ -1,0 +1,73 @@
+//! The input of generated topologies and queries: events with a key, a value and a time.
+
+use stormglass_engine::model::ids::Root;
+use stormglass_scenarios::topologies::Registry;
+use stormglass_sim::draw::{Draw, RandomStream};
+use stormglass_sim::hash::fingerprint;
+
+use super::Draft;
+
+/// Milliseconds of event time from one record of a partition to the next.
+const STEP: u64 = 100;
+/// The disorder that watermarks allow, in milliseconds.
+pub(super) const DISORDER: u64 = 500;
+/// Names of the topics.
+const TOPICS: [&str; 3] = ["input", "second", "third"];
+
+pub(super) fn register(registry: Registry) -> Registry {
+    registry
+        .with_generator("ordered", |seed, at| Some(event(seed, at, 0)))
+        .with_generator("disordered", |seed, at| Some(event(seed, at, DISORDER)))
+        .with_generator("late", |seed, at| Some(event(seed, at, 5 * DISORDER)))
+        .with_generator("two-tables", |seed, at| {
+            let table = ["a", "b", "a"][(at.offset() % 3) as usize];
+            Some(format!("{table},{}", event(seed, at, DISORDER)))
+        })
+}
+
+/// `key,value,time`. Every fourth record is delayed by less than `delay` milliseconds.
+fn event(seed: u64, at: Root, delay: u64) -> String {
+    let mut random = RandomStream::new(seed, &[fingerprint(b"event"), at.0, delay]);
+    let delayed = if random.below(4) == 0 { random.below(delay.max(1)) } else { 0 };
+    let ms = 10_000 + at.offset() * STEP - delayed;
+    let (key, value) = (random.below(4) * random.below(4), random.below(10));
+    let (minute, second) = (ms / 60_000, ms / 1_000 % 60);
+    format!("{key},{value},1970-01-01 00:{minute:02}:{second:02}.{:03}", ms % 1_000)
+}
+
+/// Key, value and time in milliseconds of a record.
+pub(super) fn parse(text: &str) -> Option<[i64; 3]> {
+    let mut numbers = text.rsplit([',', ' ', ':', '.']).map(|part| part.parse::<i64>().ok());
+    let (milli, second, minute) = (numbers.next()??, numbers.next()??, numbers.next()??);
+    let (value, key) = (numbers.nth(2)??, numbers.next()??);
+    Some([key, value, (minute * 60 + second) * 1_000 + milli])
+}
+
+/// Draws the topics, and returns the one that each source reads.
+pub(super) fn draw(draft: &mut Draft<'_>) -> Vec<&'static str> {
+    let all: [(&str, u64, &[&str]); 4] = [
+        ("one", 3, &TOPICS[..1]),
+        ("two", 3, &TOPICS[..2]),
+        ("three", 2, &TOPICS),
+        ("one with two sources", 2, &["input", "input"]),
+    ];
+    let sources = draft.weighted("topics", &all);
+    for topic in TOPICS.into_iter().filter(|topic| sources.contains(topic)) {
+        let table = if topic == "input" { topic.to_string() } else { format!("topics.{topic}") };
+        let order = match draft.has(("topics", "one with two sources")) {
+            true => "two-tables",
+            false => draft.choose("order", &["ordered", "disordered", "late"]),
+        };
+        let (partitions, records) = (draft.between(1, 3), draft.between(40, 120));
+        draft.set(&format!("{table}.generator.name"), format!("'{order}'"));
+        draft.set(&format!("{table}.generator.limit"), records);
+        draft.set(&format!("{table}.rate"), format!("'{}/s'", records / 6));
+        draft.set(&format!("{table}.partitions"), partitions);
+        let spreads =
+            [("even", 6, None), ("skewed", 1, Some("[4, 1, 2]")), ("empty", 1, Some("[1, 0]"))];
+        if let Some(shares) = draft.weighted("partitions", &spreads) {
+            draft.set(&format!("{table}.shares"), shares);
+        }
+    }
+    sources.to_vec()
+}

@@ -1,0 +1,73 @@
+//! The shipped topologies, with small inputs.
+
+use super::Draft;
+
+const WORDS: &[&str] =
+    &["input.rate = '30/s'", "input.words.count = 180", "input.words.vocabulary = 12"];
+const FLIGHTS: &[&str] =
+    &["input.rate = '30/s'", "input.csv.file = 'flights.csv'", "input.csv.limit = 180"];
+const GENERATOR: &[&str] = &["input.rate = '30/s'", "input.generator.limit = 180"];
+const BALANCES: &[&str] = &[
+    "input.topic.from = 'storm'",
+    "input.topic.sink = 'publish'",
+    "input.topic.settings = ['topology.name=accounts', 'fault=[]', 'chaos=[]', \
+     'input.words.count=180', 'input.rate=30/s']",
+];
+const VIEWS: &[&str] = &[
+    "input.topic.from = 'page-views'",
+    "input.topic.sink = 'publish'",
+    "input.topic.settings = ['topology.settings.window=1s', 'fault=[]', 'chaos=[]', \
+     'input.words.count=180', 'input.rate=30/s']",
+];
+const SHORT: &[&str] = &["topology.settings.window = '1s'", "topology.settings.delay = '500ms'"];
+const FEW: &[&str] = &["topology.settings.customers = 4"];
+
+/// Each topology with its settings, and whether a replay writes the same keys to its sinks.
+pub(super) const TOPOLOGIES: &[(&str, &[&[&str]], bool)] = &[
+    ("accounts", &[WORDS], false),
+    ("ad-clicks", &[WORDS, SHORT, FEW], false),
+    ("balances", &[BALANCES], false),
+    ("card-fraud", &[WORDS, SHORT, FEW], false),
+    ("checked-words", &[WORDS, &["input.poison = '5%'"]], true),
+    ("documents", &[WORDS, &["state.bytes-per-key = '10kB'"]], true),
+    ("editor-views", &[WORDS], false),
+    ("flight-board", &[FLIGHTS], false),
+    ("flight-delays", &[FLIGHTS], false),
+    ("known-words", &[WORDS, &["cluster.table-nodes = 3"]], true),
+    ("line-count", &[GENERATOR, &["input.generator.name = 'sentences'"]], true),
+    ("machine-load", &[WORDS, &["topology.settings.window = '1s'"]], false),
+    ("order-view", &[GENERATOR, &["input.generator.name = 'orders'"]], false),
+    ("page-totals", &[VIEWS], false),
+    ("page-views", &[WORDS, SHORT], false),
+    ("strict-words", &[WORDS], true),
+    ("visitors", &[WORDS, SHORT], false),
+    ("word-count", &[WORDS], true),
+    ("word-initials", &[WORDS], false),
+    ("word-lookup", &[WORDS], true),
+    ("word-totals", &[WORDS], true),
+];
+
+pub(super) fn draw(draft: &mut Draft<'_>) {
+    let all: Vec<_> = TOPOLOGIES.iter().map(|entry| (entry.0, 1, entry)).collect();
+    let &(name, settings, repeats_keys) = draft.weighted("shipped topology", &all);
+    settings.iter().for_each(|settings| draft.set_all(settings));
+    draft.set("topology.name", format!("'{name}'"));
+    draft.repeats_keys = repeats_keys;
+    // The records of this topology are changes of a database.
+    if name == "order-view"
+        && draft.weighted("changes", &[("topic", 1, false), ("database", 2, true)])
+    {
+        draft.set("input.medium", "'database'");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use stormglass_scenarios::topologies::Registry;
+
+    #[test]
+    fn every_shipped_topology_is_listed() {
+        let listed = super::TOPOLOGIES.iter().map(|(name, ..)| *name);
+        assert_eq!(listed.collect::<Vec<_>>(), Registry::default().names().collect::<Vec<_>>());
+    }
+}

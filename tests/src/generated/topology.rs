@@ -1,0 +1,343 @@
+//! Random topologies in Rust. The scenario lists their components under `topology.settings`, so
+//! that a failure can be read, made smaller by hand, and kept as a test.
+
+use stormglass_engine::api::bolts::{Enrich, RunningAggregate, Transform};
+use stormglass_engine::api::builder::{ComponentBuilder, TopologyBuilder};
+use stormglass_engine::api::join::{Join, JoinInput, JoinKind};
+use stormglass_engine::api::pattern::Pattern;
+use stormglass_engine::api::stream::DEFAULT_STREAM;
+use stormglass_engine::api::time::WatermarkStrategy;
+use stormglass_engine::api::tuple::Tuple;
+use stormglass_engine::api::value::{Value, fingerprint};
+use stormglass_engine::api::window::{COUNT, LATE, SUM, SessionGap, Window};
+use stormglass_sim::time::Span;
+
+use super::Draft;
+use super::bolts::{Events, FIELDS, Neighbours, ODD, OwnBolt, event};
+use super::records::{self, DISORDER};
+
+stormglass_sim::settings! {
+    /// A generated topology.
+    pub(super) struct Graph {
+        /// The components.
+        components: Vec<Vertex>,
+        /// Whether it declares that its outputs do not depend on the order of records.
+        commutative_outputs: bool = false,
+    }
+}
+
+stormglass_sim::settings! {
+    /// A component of a generated topology.
+    pub(super) struct Vertex {
+        /// Its name.
+        name: String,
+        /// "spout", "sink", or the name of an operator.
+        kind: String,
+        /// Number of tasks.
+        tasks: u16 = 2,
+        /// The topic of a spout; else the emitters, each as `component` or `component:stream`.
+        from: Vec<String>,
+        /// The watermarks of a spout; else the grouping.
+        by: String = "fields".to_string(),
+    }
+}
+
+/// A kind of bolt.
+struct Operator {
+    name: &'static str,
+    inputs: Inputs,
+    /// Properties: a union of the constants below.
+    is: u8,
+    add: for<'b> fn(&'b mut TopologyBuilder, &str, u16) -> &'b mut ComponentBuilder,
+}
+
+/// The inputs that an operator takes.
+#[derive(Clone, Copy, PartialEq)]
+enum Inputs {
+    /// One or two, with any grouping.
+    Any,
+    /// One or two, by key.
+    Keyed,
+    /// Two different emitters, by key.
+    Pair,
+    /// One with any grouping, and a broadcast.
+    Broadcast,
+}
+
+/// Its outputs depend on each tuple alone.
+const PURE: u8 = 1 | ORDER_FREE;
+/// Its outputs do not depend on the order of tuples.
+const ORDER_FREE: u8 = 2;
+/// It emits other fields than [`FIELDS`].
+const WIDE: u8 = 4;
+/// It has the stream [`LATE`].
+const HAS_LATE: u8 = 8;
+const WINDOW: u8 = WIDE | HAS_LATE;
+
+const KEY: &[&str] = &["key"];
+const SECOND: Span = Span::secs(1);
+
+macro_rules! operators {
+    ($($name:literal, $inputs:ident, $is:expr, $bolt:expr;)*) => {
+        &[$(Operator {
+            name: $name,
+            inputs: Inputs::$inputs,
+            is: $is,
+            add: |builder, name, tasks| builder.bolt(name, $bolt, tasks),
+        }),*]
+    };
+}
+
+const OPERATORS: &[Operator] = operators! {
+    "filter", Any, PURE, Transform::filter(&FIELDS, |tuple| event(tuple)[1] % 3 != 0);
+    "map", Any, PURE, Transform::map(&FIELDS, |tuple| rekeyed(tuple, 1));
+    "flat-map", Any, PURE, Transform::flat_map(&FIELDS, |tuple| {
+        (0..event(tuple)[1] % 3).map(|by| rekeyed(tuple, by)).collect()
+    });
+    "split", Any, PURE, OwnBolt::Split;
+    "route", Any, PURE, OwnBolt::Route;
+    "sample", Any, 0, OwnBolt::Sample;
+    "buffer", Any, 0, OwnBolt::Buffer;
+    "enrich", Broadcast, WIDE, Enrich::new(&["key", "time"], "key", &["value"]);
+    "sum", Keyed, WIDE, RunningAggregate::new(KEY, ("value", SUM));
+    "deduplicate", Keyed, 0, OwnBolt::Deduplicate;
+    "throttle", Keyed, 0, OwnBolt::Throttle;
+    "rank", Keyed, 0, OwnBolt::Rank;
+    "event-timer", Keyed, 0, OwnBolt::Silence;
+    "processing-timer", Keyed, 0, OwnBolt::Reminder;
+    "tumbling", Keyed, WINDOW | ORDER_FREE, sum(Window::tumbling(SECOND));
+    "sliding", Keyed, WINDOW | ORDER_FREE, sum(Window::sliding(SECOND * 2, SECOND));
+    "session", Keyed, WINDOW, sum(Window::session(SessionGap::Fixed(Span::millis(400))));
+    "lateness", Keyed, WINDOW, sum(Window::tumbling(SECOND).lateness(SECOND));
+    "count-window", Keyed, WINDOW, Window::count(3).aggregate(KEY, "time", ("value", COUNT));
+    "processing-window", Keyed, WINDOW, sum(Window::tumbling(SECOND).processing_time());
+    "sequence", Keyed, WINDOW | ORDER_FREE, {
+        let low = Pattern::begin("low", |event| event.int("value") < 4);
+        let rise = low.followed_by("high", |event| event.int("value") > 6);
+        rise.within(SECOND).sorted().detect(KEY, "time", &["value"])
+    };
+    "absence", Keyed, WINDOW, {
+        let high = Pattern::begin("high", |event| event.int("value") > 6);
+        let alone = high.not_followed_by("low", |event| event.int("value") < 2);
+        alone.within(SECOND).detect(KEY, "time", &["value"])
+    };
+    "window-join", Pair, WIDE | ORDER_FREE, {
+        join(JoinKind::Inner).in_window(Window::tumbling(Span::millis(300)))
+    };
+    "interval-join", Pair, WINDOW, join(JoinKind::Left).between(-100, 200);
+    "temporal-join", Pair, WINDOW | ORDER_FREE, join(JoinKind::Left).as_of();
+    "look-up-join", Pair, WIDE, join(JoinKind::Inner).look_up();
+    "table-join", Pair, WIDE, join(JoinKind::Left).tables();
+};
+
+const GROUPINGS: &[&str] = &[
+    "shuffle",
+    "fields",
+    "load-aware",
+    "local",
+    "partial-key",
+    "none",
+    "random",
+    "global",
+    "range",
+    "all",
+    "custom",
+];
+
+fn rekeyed(tuple: &Tuple<'_>, by: i64) -> Vec<Value> {
+    let [key, value, time] = event(tuple);
+    [(key + value + by) % 5, value, time].map(Value::Int).into()
+}
+
+fn sum(window: Window) -> stormglass_engine::api::window::WindowBolt {
+    window.aggregate(KEY, "time", ("value", SUM))
+}
+
+fn join(kind: JoinKind) -> Join {
+    let input = JoinInput::new(KEY, "time", &["value"]);
+    Join::new(input.clone(), input).kind(kind)
+}
+
+/// Makes an event of the output of any operator.
+fn narrow(tuple: &Tuple<'_>) -> Vec<Value> {
+    let time = ["time", "window_time", "match_time"].into_iter().find_map(|name| tuple.get(name));
+    let value = (fingerprint(tuple.values) % 10) as i64;
+    vec![event(tuple)[0].into(), value.into(), time.cloned().unwrap_or(Value::Int(0))]
+}
+
+fn operator(name: &str) -> Option<&'static Operator> {
+    OPERATORS.iter().find(|operator| operator.name == name)
+}
+
+/// Builds the topology that a scenario lists.
+pub(super) fn build(graph: &Graph) -> TopologyBuilder {
+    let mut builder = TopologyBuilder::new("generated");
+    for Vertex { name, kind, tasks, from, by } in &graph.components {
+        let component = match kind.as_str() {
+            "spout" => {
+                let bounded = WatermarkStrategy::bounded(Span::millis(DISORDER));
+                let strategy = match by.as_str() {
+                    "idle" => bounded.idle_after(Span::millis(150)),
+                    "aligned" => bounded.aligned_within(SECOND * 2),
+                    _ => bounded,
+                };
+                builder.spout(name, Events, *tasks).reads(&from[0]).watermarks("time", strategy);
+                continue;
+            }
+            "sink" => builder.sink(name, *tasks),
+            "narrow" => builder.bolt(name, Transform::map(&FIELDS, narrow), *tasks),
+            _ => (operator(kind).expect("a known kind").add)(&mut builder, name, *tasks),
+        };
+        let broadcasts = operator(kind).is_some_and(|of| of.inputs == Inputs::Broadcast);
+        for (at, emitter) in from.iter().enumerate() {
+            let by = if broadcasts && at > 0 { "all" } else { by };
+            subscribe(component, emitter, by, *tasks);
+            if kind == "sink" {
+                component.key(KEY);
+            }
+        }
+    }
+    if graph.commutative_outputs {
+        builder.commutative_outputs();
+    }
+    builder
+}
+
+fn subscribe(component: &mut ComponentBuilder, emitter: &str, by: &str, tasks: u16) {
+    let (from, stream) = emitter.split_once(':').unwrap_or((emitter, DEFAULT_STREAM));
+    let boundaries = (1..i64::from(tasks)).map(|task| Value::Int(2 * task));
+    match by {
+        "shuffle" => component.shuffle_stream(from, stream),
+        "fields" => component.fields_stream(from, stream, KEY),
+        "load-aware" => component.load_aware_shuffle_grouping(from, stream),
+        "local" => component.local_or_shuffle_grouping(from, stream),
+        "partial-key" => component.partial_key_grouping(from, stream, KEY),
+        "none" => component.none_grouping(from, stream),
+        "random" => component.random_partition(from, stream),
+        "global" => component.global(from, stream),
+        "range" => component.range_partition(from, stream, "key", boundaries),
+        "all" => component.all(from, stream),
+        "custom" => component.custom_grouping(from, stream, Neighbours::default()),
+        "direct" => component.direct(from, stream),
+        other => panic!("there is no grouping `{other}`"),
+    };
+}
+
+/// A topology that is being drawn.
+#[derive(Default)]
+struct Growing {
+    /// The components in TOML.
+    components: Vec<String>,
+    /// The streams of operators and spouts.
+    streams: Vec<Stream>,
+}
+
+struct Stream {
+    /// `component` or `component:stream`.
+    name: String,
+    /// Whether it has other fields than [`FIELDS`].
+    wide: bool,
+    /// Whether anything subscribes to it.
+    read: bool,
+}
+
+impl Growing {
+    fn add(&mut self, name: &str, kind: &str, tasks: u64, from: &[String], by: &str) {
+        let from = from.join("', '");
+        let rest = format!("tasks = {tasks}, from = ['{from}'], by = '{by}'");
+        self.components.push(format!("    {{ name = '{name}', kind = '{kind}', {rest} }},\n"));
+    }
+
+    fn emits(&mut self, name: String, wide: bool) {
+        self.streams.push(Stream { name, wide, read: false });
+    }
+
+    /// Chooses a stream of events, most often one that has no subscriber yet.
+    fn input(&mut self, draft: &mut Draft<'_>) -> String {
+        let all = 0..self.streams.len();
+        let unread: Vec<usize> = all.clone().filter(|at| !self.streams[*at].read).collect();
+        let at = match unread.is_empty() || draft.between(0, 3) == 0 {
+            true => *draft.any(&all.collect::<Vec<_>>()),
+            false => *draft.any(&unread),
+        };
+        let Stream { name, wide, .. } = &self.streams[at];
+        let mut name = name.clone();
+        if *wide {
+            let narrow = format!("{name}-out");
+            self.add(&narrow, "narrow", draft.between(1, 2), &[name], "shuffle");
+            name = narrow;
+        }
+        self.streams[at] = Stream { name: name.clone(), wide: false, read: true };
+        name
+    }
+
+    /// Adds an operator behind streams that exist.
+    fn grow(&mut self, draft: &mut Draft<'_>, number: u64, operator: &Operator) {
+        let name = format!("b{number}");
+        let mut from = vec![self.input(draft)];
+        let needs_two = matches!(operator.inputs, Inputs::Pair | Inputs::Broadcast);
+        if needs_two || draft.weighted("inputs", &[("one", 3, false), ("union", 1, true)]) {
+            let mut second = self.input(draft);
+            if second == from[0] {
+                // A diamond: the same tuples arrive by two paths.
+                second = format!("{name}-in");
+                self.add(&second, "map", draft.between(1, 2), &from, "shuffle");
+            }
+            from.push(second);
+        }
+        let by = match operator.inputs {
+            Inputs::Any => draft.choose("grouping", GROUPINGS),
+            Inputs::Broadcast => "shuffle",
+            Inputs::Keyed | Inputs::Pair => "fields",
+        };
+        self.add(&name, operator.name, draft.between(1, 3), &from, by);
+        match operator.name {
+            // Tasks are numbered in the order of names, so this component has tasks 1 and 2.
+            "route" => {
+                self.add("a-target", "map", 2, &[name], "direct");
+                return self.emits("a-target".to_string(), false);
+            }
+            "split" => self.emits(format!("{name}:{ODD}"), false),
+            _ => {}
+        }
+        if operator.is & HAS_LATE != 0 && draft.choose("late", &["dropped", "sink"]) == "sink" {
+            self.add(&format!("late-{number}"), "sink", 1, &[format!("{name}:{LATE}")], "shuffle");
+        }
+        self.emits(name, operator.is & WIDE != 0);
+    }
+}
+
+/// Draws a topology with one to five operators.
+pub(super) fn draw(draft: &mut Draft<'_>) {
+    let mut graph = Growing::default();
+    for (number, topic) in (1..).zip(records::draw(draft)) {
+        let name = format!("s{number}");
+        let strategies =
+            [("bounded", 4, "bounded"), ("idle", 1, "idle"), ("aligned", 1, "aligned")];
+        let watermarks = draft.weighted("watermarks", &strategies);
+        graph.add(&name, "spout", draft.between(1, 2), &[topic.to_string()], watermarks);
+        graph.emits(name, false);
+    }
+    let mut all = u8::MAX;
+    for number in 1..=draft.between(1, 5) {
+        let is_left = |of: &&Operator| of.name != "route" || !draft.has(("operator", "route"));
+        let left: Vec<_> = OPERATORS.iter().filter(is_left).map(|of| (of.name, 1, of)).collect();
+        let operator = draft.weighted("operator", &left);
+        graph.grow(draft, number, operator);
+        all &= operator.is;
+    }
+    let unread = graph.streams.iter().filter(|stream| !stream.read);
+    let unread: Vec<String> = unread.map(|stream| stream.name.clone()).collect();
+    let at_once = draft.weighted("sinks", &[("one", 1, unread.len()), ("one a stream", 1, 1)]);
+    for (number, from) in (1..).zip(unread.chunks(at_once)) {
+        let by = draft.choose("grouping of a sink", &["shuffle", "fields", "global", "all"]);
+        graph.add(&format!("publish-{number}"), "sink", draft.between(1, 2), from, by);
+    }
+    draft.repeats_keys = all & PURE == PURE;
+    draft.set("topology.name", "'generated'");
+    draft.set("topology.settings.components", format!("[\n{}]", graph.components.concat()));
+    if all & ORDER_FREE != 0 {
+        draft.choose("declaration", &["commutative outputs"]);
+        draft.set("topology.settings.commutative-outputs", true);
+    }
+}

@@ -1,0 +1,124 @@
+//! Features that once raised a false alarm together, or showed a bug of the engine. The scenarios
+//! are in `tests/cases/combinations`.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use stormglass_engine::planted::PlantedBug;
+use stormglass_scenarios::catalog;
+use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_scenarios::run::Setup;
+use stormglass_scenarios::scenario::Scenario;
+use stormglass_tests::generated::campaign::{Unheld, judge};
+use stormglass_tests::generated::registry;
+use stormglass_tests::runs::{assert_holds, scenario, setup};
+
+const CASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/cases/combinations");
+const CRASH: &str = "fault=[{ at = '50%', crash = { who = 'worker' } }]";
+const AT_LEAST_ONCE: &str = "guarantee=at-least-once";
+
+fn read(file: &str) -> Result<Cow<'static, str>, String> {
+    std::fs::read_to_string(format!("{CASES}/{file}")).map(Cow::Owned).or(catalog::file(file))
+}
+
+/// The run of a case. Its seed is 0, unless a line `# seed: N` gives another.
+fn case(file: &str, settings: &[&str]) -> Setup {
+    let text = read(file).unwrap();
+    let seed = text.lines().find_map(|line| line.strip_prefix("# seed: ")?.parse().ok());
+    let scenario = Scenario::parse_with(&text, file, settings).map(Arc::new);
+    let setup = scenario.and_then(|of| Setup::new(&of, &registry(), &read, seed.unwrap_or(0)));
+    setup.unwrap_or_else(|problem| panic!("{problem}"))
+}
+
+#[test]
+fn every_case_holds() {
+    let files = std::fs::read_dir(CASES).unwrap().map(|file| file.unwrap().file_name());
+    let files: Vec<String> = files.filter_map(|name| name.into_string().ok()).collect();
+    let cases = files.iter().filter(|name| name.ends_with(".toml"));
+    let verdicts: Vec<_> = cases.map(|name| (name, judge(case(name, &[])).err())).collect();
+    let failed: Vec<_> = verdicts.iter().filter(|(_, unheld)| unheld.is_some()).collect();
+    assert!(failed.is_empty() && verdicts.len() >= 5, "{failed:#?}");
+}
+
+#[test]
+fn a_partition_is_named_with_its_topic() {
+    let settings = [
+        "input={ rate = '20/s', partitions = 2, words.count = 1 }",
+        "topics.payments={ rate = '20/s', partitions = 1, words.count = 100 }",
+        "fault=[{ at = '70%', crash = { who = 'worker' } }]",
+    ];
+    let bugs = vec![PlantedBug::RestoreOneTooFar];
+    let broken = judge(Setup { bugs, ..case("two-topics.toml", &settings) });
+    assert!(
+        matches!(&broken, Err(Unheld::Broken(text)) if text.contains(" of input/p0 ")),
+        "{broken:?}"
+    );
+}
+
+#[test]
+fn every_mechanism_keeps_the_auctions() {
+    for recovery in ["stateful-bolts", "acking", "replay"] {
+        let recovery = format!("recovery={recovery}");
+        let settings = [&recovery, AT_LEAST_ONCE, "input.generator.limit=1500"];
+        assert_holds(&setup(&scenario("auctions", &settings), 0).run());
+    }
+}
+
+/// A sample is another one after a restart, so the replay does not replace every row.
+#[test]
+fn a_row_that_was_rolled_back_is_a_duplicate() {
+    let run = |guarantee: &str| {
+        let topology = "topology={ name = 'generated', sinks.publish = 'idempotent', \
+            settings.components = [{ name = 'in', kind = 'spout', from = ['input'] }, \
+            { name = 'sample', kind = 'sample', from = ['in'] }, \
+            { name = 'publish', kind = 'sink', from = ['sample'] }] }";
+        let input = "input={ rate = '4/s', generator = { name = 'ordered', limit = 20 } }";
+        let crash = "fault=[{ at = '80%', crash = { who = 'worker' } }]";
+        let settings = [topology, input, crash, "checkpoint.interval=10s", guarantee];
+        let scenario = case("idempotent-sink-with-a-repeated-key.toml", &settings).scenario;
+        let run = |seed| Setup::new(&scenario, &registry(), &read, seed).unwrap().run();
+        (0..6).map(run).collect::<Vec<RunOutcome>>()
+    };
+    let (exactly, at_least) = (run("guarantee=exactly-once"), run(AT_LEAST_ONCE));
+    assert!(at_least.iter().any(|outcome| outcome.duplicates.outputs > 0));
+    for (exactly, at_least) in exactly.iter().zip(&at_least) {
+        assert_holds(at_least);
+        let found = exactly.violations().first().map(|violation| violation.finding.name());
+        assert_eq!(found, (at_least.duplicates.outputs > 0).then_some("row-rolled-back"));
+    }
+}
+
+#[test]
+fn a_new_copy_of_a_spout_stays_inactive() {
+    let settings = [
+        "recovery=active-replication",
+        "input.words.count=600",
+        "input.rate=100/s",
+        "operation=[{ at = '20%', deactivate = {} }, { at = '90%', activate = {} }]",
+        CRASH,
+    ];
+    assert_holds(&setup(&scenario("word-count", &settings), 0).run());
+}
+
+/// A watermark without a record belongs to no tree, or the tree of the next record never ends.
+#[test]
+fn an_idle_partition_causes_no_replay() {
+    let settings = [
+        "topology.settings={ idle = '200ms' }",
+        "input={ rate = '4/s', words.count = 40 }",
+        "recovery=acking",
+        AT_LEAST_ONCE,
+        "fault=[]",
+    ];
+    let outcome = setup(&scenario("page-views", &settings), 0).run();
+    assert_holds(&outcome);
+    assert_eq!(outcome.flow.replayed, 0);
+}
+
+#[test]
+fn look_ups_without_a_table_are_refused() {
+    let settings =
+        ["topology={ name = 'known-words' }", "recovery=acking", AT_LEAST_ONCE, "fault=[]"];
+    let problem = scenario("word-count", &settings).topology(&registry()).unwrap_err();
+    assert_eq!(problem.message, "`known` looks up rows in a table, but the scenario has none");
+}
