@@ -333,6 +333,9 @@ pub struct ReplacementSettings {
     pub load: Span,
     /// Bytes of state that a task restores in a second, if that takes CPU time.
     pub restored: Option<u64>,
+    /// Whether tasks stay where they are when lost workers return. Otherwise the job restarts to
+    /// spread them again.
+    pub tasks_stay: bool,
 }
 
 /// When load moves tasks.

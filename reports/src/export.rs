@@ -103,6 +103,7 @@ impl OutputArgs {
     /// If the options contradict each other.
     pub fn run(&self, mut setup: Setup) -> Result<(RunOutcome, Outputs), Problem> {
         self.check()?;
+        setup.recovery_time = true;
         let of = |formats: &[Format]| self.exports.iter().any(|e| formats.contains(&e.format));
         let keeps = of(&[Format::Perfetto, Format::Shiviz]);
         if self.html.is_some() {

@@ -1,11 +1,11 @@
-//! One run on one page: the verdict, the faults, the failovers, throughput and latency, and the
+//! One run on one page: the verdict, the faults, the recoveries, throughput and latency, and the
 //! command that repeats it.
 
 use stormglass_engine::api::topology::Topology;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::{
     Cause, ComponentFacts, DuplicateFacts, ErrorFacts, FaultOutcome, LateRecord, Quantiles,
-    RecoveryFacts, ReopenedWindow, RunOutcome, SATURATED, Unjudged, Verdict, abort_name,
+    ReopenedWindow, RunOutcome, SATURATED, Unjudged, Verdict, abort_name,
 };
 use stormglass_scenarios::places::Places;
 use stormglass_scenarios::plan::PlannedOperation;
@@ -17,8 +17,11 @@ use crate::page::{Align, Style, Table, Terminal, labelled, wrap};
 use crate::words::{self, Names, count, plural};
 use crate::{failure, rows, spark, text, timeline};
 
+mod recovery;
 #[cfg(test)]
 mod tests;
+
+pub use recovery::PHASES;
 
 /// The sink that gets the rows that cannot be parsed.
 const DEAD_LETTERS: &str = "dead-letters";
@@ -32,13 +35,6 @@ pub(crate) const COMPONENTS: [(&str, Align); 7] = [
     ("waiting", Align::Right),
     ("wait", Align::Right),
 ];
-/// Maximum number of columns of the bar of a failover.
-const BAR: usize = 44;
-/// Columns of the fault beside a bar and of the reason behind it.
-const BESIDE: usize = 42;
-/// The five phases, each with its sign in the bar.
-pub const PHASES: [(&str, char); 5] =
-    [("detection", '░'), ("decision", '▒'), ("restore", '▓'), ("replay", '█'), ("catch-up", '▄')];
 
 /// A run to be shown.
 #[derive(Clone, Copy, Debug)]
@@ -73,7 +69,8 @@ impl Report<'_> {
             self.disturbed(),
             self.asked(),
             self.submitted(),
-            self.recovered(),
+            self.restarts(),
+            self.recoveries(),
             self.flow(),
             rows::first(self),
             self.loaded(),
@@ -219,7 +216,7 @@ impl Report<'_> {
             ("at", Align::Right),
             ("topology", Align::Left),
             ("records", Align::Right),
-            ("failovers", Align::Right),
+            ("restarts", Align::Right),
             ("killed", Align::Right),
             ("verdict", Align::Left),
         ]);
@@ -228,53 +225,12 @@ impl Report<'_> {
                 words::instant(of.at),
                 of.topology.clone(),
                 count(of.records),
-                of.failovers.to_string(),
+                of.restarts.to_string(),
                 of.killed.map_or(String::new(), words::instant),
                 of.verdict.clone(),
             ]);
         }
         self.heading("Submitted topologies") + &table.render(2, self.terminal)
-    }
-
-    fn recovered(&self) -> String {
-        let recoveries = &self.outcome.recoveries;
-        if recoveries.is_empty() {
-            return String::new();
-        }
-        let mut out = self.heading(&format!("Failovers: {}", recoveries.len()));
-        let mut columns = vec![("fault", Align::Right), ("suspected", Align::Left)];
-        columns.push(("from", Align::Left));
-        columns.extend(PHASES.map(|(name, _)| (name, Align::Right)));
-        columns.push(("total", Align::Right));
-        let mut table = Table::new(&columns);
-        for recovery in recoveries {
-            table.row(recovery_row(recovery));
-        }
-        out.push_str(&table.render(2, self.terminal));
-        out + "\n" + &self.bars()
-    }
-
-    /// One bar an outage, drawn to the scale of the longest.
-    fn bars(&self) -> String {
-        let recoveries = &self.outcome.recoveries;
-        let longest = recoveries.iter().map(RecoveryFacts::total).max().unwrap_or_default();
-        let columns = BAR.min(self.terminal.width().saturating_sub(BESIDE).max(8));
-        let mut out = String::new();
-        for recovery in recoveries {
-            let fault = recovery.fault.map_or("none".to_string(), |fault| fault.to_string());
-            let cut = if recovery.interrupted { ", interrupted" } else { "" };
-            let bar = bar(&phases(recovery), longest, columns);
-            let why = recovery.reason.text();
-            out.push_str(&format!("  {fault:>5}  {bar} {why}{cut}\n"));
-        }
-        let legend: Vec<String> =
-            PHASES.iter().map(|(name, sign)| format!("{sign} {name}")).collect();
-        let together = if self.terminal.width() < 72 { 3 } else { PHASES.len() };
-        for legend in legend.chunks(together) {
-            let legend = self.terminal.text(Style::Dim, &legend.join("   "));
-            out.push_str(&format!("         {legend}\n"));
-        }
-        out
     }
 
     fn flow(&self) -> String {
@@ -553,39 +509,6 @@ fn fault_row(fault: &FaultOutcome) -> [(String, Style); 6] {
         plain(if struck { count(fault.in_flight) } else { "-".to_string() }),
         (effect, style),
     ]
-}
-
-/// The lengths of an outage's phases.
-pub fn phases(recovery: &RecoveryFacts) -> [Span; 5] {
-    let RecoveryFacts { detection, decision, restore, replay, catch_up, .. } = *recovery;
-    [detection, decision, restore, replay, catch_up]
-}
-
-fn recovery_row(recovery: &RecoveryFacts) -> Vec<String> {
-    let from = recovery.checkpoint.map_or("empty state".to_string(), |id| format!("chk{id}"));
-    let mut row = vec![
-        recovery.fault.map_or("none".to_string(), |fault| fault.to_string()),
-        recovery.suspected.to_string(),
-        from,
-    ];
-    row.extend(phases(recovery).map(words::span));
-    row.push(words::span(recovery.total()));
-    row
-}
-
-/// Parts of a whole as signs, `columns` for the whole: each is rounded so that the parts end where
-/// they should.
-fn bar(parts: &[Span; 5], whole: Span, columns: usize) -> String {
-    let mut out = String::new();
-    let (mut end, mut drawn) = (0u128, 0);
-    for (part, (_, sign)) in parts.iter().zip(PHASES) {
-        end += u128::from(part.as_nanos());
-        let whole = u128::from(whole.as_nanos().max(1));
-        let upto = ((end * columns as u128 + whole / 2) / whole) as usize;
-        out.extend(std::iter::repeat_n(sign, upto - drawn));
-        drawn = upto;
-    }
-    out
 }
 
 fn quantiles(of: &Quantiles, what: &str) -> String {

@@ -135,14 +135,14 @@ impl Simulation {
     /// If the scenario names something that does not exist, such as a topology.
     #[track_caller]
     pub fn run(&self, seed: u64) -> TestRun {
-        self.run_with(seed, RowRecording::All)
+        self.run_with(seed, RowRecording::All, true)
     }
 
     #[track_caller]
-    fn run_with(&self, seed: u64, rows: RowRecording) -> TestRun {
+    fn run_with(&self, seed: u64, rows: RowRecording, recovery_time: bool) -> TestRun {
         or_panic(match or_panic(self.case()) {
             Some((path, case)) => self.replay(&path, &case),
-            None => self.try_run(seed, rows),
+            None => self.try_run(seed, rows, recovery_time),
         })
     }
 
@@ -157,7 +157,7 @@ impl Simulation {
         let mut unjudged = format!("there is no seed in {seeds:?}");
         let mut judged = false;
         for seed in seeds {
-            let TestRun { outcome, page, .. } = self.run_with(seed, RowRecording::First);
+            let TestRun { outcome, page, .. } = self.run_with(seed, RowRecording::First, false);
             match outcome.verdict {
                 Verdict::Broken { .. } => {
                     panic!("seed {} of {} failed\n\n{page}", outcome.seed, self.name)
@@ -208,10 +208,15 @@ impl Simulation {
         Ok(TestRun { outcome, page, guarantee: scenario.guarantee })
     }
 
-    fn try_run(&self, seed: u64, rows: RowRecording) -> Result<TestRun, Problem> {
+    fn try_run(
+        &self,
+        seed: u64,
+        rows: RowRecording,
+        recovery_time: bool,
+    ) -> Result<TestRun, Problem> {
         let load = |name: &str| self.files.load(name);
         let mut setup = Setup::new(&self.scenario, &self.registry, &load, seed)?;
-        setup.rows = rows;
+        (setup.rows, setup.recovery_time) = (rows, recovery_time);
         setup.bugs = self.bugs.iter().map(|bug| bugs::bug(bug)).collect::<Result<_, _>>()?;
         let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
         let (outcome, panic) = panics::quietly(|| setup.run());

@@ -3,7 +3,6 @@
 
 use stormglass_scenarios::bugs::Noticed;
 use stormglass_scenarios::bugs::fork::ForkDiffers;
-use stormglass_scenarios::outcome::RecoveryFacts;
 use stormglass_scenarios::places::Places;
 use stormglass_scenarios::plan::PlannedFault;
 use stormglass_scenarios::regression::Kept;
@@ -12,6 +11,7 @@ use crate::words::Names;
 
 mod finding;
 pub mod json;
+pub mod recovery;
 #[cfg(test)]
 mod tests;
 mod topic;
@@ -19,11 +19,6 @@ mod unjudged;
 
 pub use topic::topic;
 pub use unjudged::proof;
-
-/// Who was suspected first in an outage, and why: `worker-1: no heartbeat`.
-pub fn suspected(outage: &RecoveryFacts) -> String {
-    format!("{}: {}", outage.suspected, outage.reason.text())
-}
 
 /// What was noticed of a planted bug.
 pub fn noticed(what: Noticed<'_>) -> String {

@@ -291,7 +291,7 @@ impl ClusterNumbers {
         let parts: Vec<Part> = checkpoints.chain(others).collect();
         let runs = self.run(&simulated, &parts, registry, jobs, each)?;
         let (checkpoints, others) = runs.split_at((INTERVALS * PHASES) as usize);
-        let recovered = |run: &&SweepFacts| run.verdict == "holds" && !run.outages.is_empty();
+        let recovered = |run: &&SweepFacts| run.verdict == "holds" && run.recovery.is_some();
         if let Some(run) = checkpoints.iter().find(|run| !recovered(run)) {
             let message = format!("a simulated job did not recover (verdict: {})", run.verdict);
             return Err(Problem::new("", message).help("write a lower --load or more --workers"));
@@ -301,7 +301,7 @@ impl ClusterNumbers {
             mean(&runs.iter().map(of).collect::<Vec<f64>>()).0
         };
         let phase = |number: usize| {
-            move |run: &SweepFacts| run.outages.first().map_or(0.0, |all| all[number] as f64 / 1e9)
+            move |run: &SweepFacts| run.recovery.map_or(0.0, |all| all[number] as f64 / 1e9)
         };
         let total = |run: &SweepFacts| (0..5).map(|number| phase(number)(run)).sum();
         simulated.detection = over(checkpoints, &phase(0));
@@ -402,7 +402,9 @@ impl ClusterNumbers {
         let one = |number: u64| {
             let text = self.scenario(simulated, parts[number as usize]);
             let scenario = Arc::new(Scenario::parse(&text, "advise.toml")?);
-            let outcome = Setup::new(&scenario, registry, &catalog::file, number)?.run();
+            let setup = Setup::new(&scenario, registry, &catalog::file, number)?;
+            let recovery_time = matches!(parts[number as usize], Part::Failure(..));
+            let outcome = Setup { recovery_time, ..setup }.run();
             Ok(SweepFacts::of(&outcome, &scenario))
         };
         let mut runs = Vec::new();
@@ -473,6 +475,7 @@ workers = {workers}
 heartbeat-interval = "{heartbeat}"
 heartbeat-timeout = "{timeout}"
 deploy-timeout = "24h"
+spread-tasks = false
 
 [network]
 bandwidth = "{bandwidth}B/s"
@@ -505,7 +508,6 @@ lull = "7d"
             heartbeat = time(HEARTBEAT),
             timeout = time(timeout),
             bandwidth = self.bandwidth.0,
-            // What is on time is judged by the latency before.
             storm = (before / duration * 0.9e6) as u64,
             packet = (self.state.0 / 1_000).clamp(64 << 10, 1 << 30),
             interval = time(interval),

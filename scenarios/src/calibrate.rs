@@ -307,16 +307,12 @@ impl Calibration<'_> {
         let settings: Vec<String> = failure.settings.iter().chain(costs).cloned().collect();
         let at = self.moment(failure, &settings)?;
         let end = at.since(Instant::ZERO) + failure.recovery * ROOM + BEFORE;
-        let strike = [
-            format!("fault.1.at={}us", at.nanos() / 1_000),
-            // What is on time is judged by the latency before.
-            format!("phases.storm={}ppm..100%", at.nanos() / (end.as_nanos() / 900_000)),
-        ];
+        let strike = [format!("fault.1.at={}us", at.nanos() / 1_000)];
         let scenario = self.scenario(&settings, end, &strike)?;
-        let outcome = self.setup(&scenario)?.run();
-        match outcome.recoveries.first() {
-            Some(recovery) if !recovery.interrupted => Ok(recovery.late),
-            _ => {
+        let outcome = Setup { recovery_time: true, ..self.setup(&scenario)? }.run();
+        match outcome.recovery_time.known() {
+            Some(time) => Ok(time),
+            None => {
                 let message = format!(
                     "the failure of line {} did not end within {end} (verdict: {})",
                     failure.line,

@@ -27,13 +27,13 @@ use stormglass_engine::planted::PlantedBug;
 use stormglass_sim::settings::SettingsValue;
 
 use crate::outcome::RunOutcome;
-use crate::plan::{Plan, Trigger};
+use crate::plan::Plan;
 use crate::problem::Problem;
 use crate::run::Setup;
 use crate::scenario::{Guarantee, RecoveryMechanism, Scenario};
 use crate::sweep::Point;
 use crate::sweep::facts::{Measure, SweepFacts};
-use crate::sweep::statistics::{Difference, Summary, quantile};
+use crate::sweep::statistics::{Difference, Summary};
 use crate::topologies::Registry;
 
 #[cfg(test)]
@@ -147,14 +147,12 @@ impl ScenarioComparison {
         load: &VariantLoader<'_>,
         seed: u64,
     ) -> Result<Vec<ComparedRun>, Problem> {
-        let first = self.one(Setup::new(&self.aims, registry, &|file| load(0, file), seed)?);
-        let drawn = &first.outcome.plan;
-        let plan = drawn.by_times();
-        // With faults at these times and processes already, it is the run of the variant that has
-        // the same scenario.
-        let is_aimed = plan.faults.len() == drawn.faults.len()
-            && drawn.faults.iter().all(|fault| matches!(fault.trigger, Trigger::At(_)));
-        let mut first = Some(first).filter(|_| is_aimed);
+        let setup = Setup::new(&self.aims, registry, &|file| load(0, file), seed)?;
+        // It is also the run of the variant that has the same scenario.
+        let is_variant = self.variants.iter().any(|variant| *variant.scenario == *self.aims);
+        let first = self.one(setup, is_variant);
+        let plan = first.outcome.plan.by_times();
+        let mut first = Some(first);
         let run = |(number, variant): (usize, &Variant)| {
             if *variant.scenario == *self.aims
                 && let Some(first) = first.take()
@@ -169,12 +167,13 @@ impl ScenarioComparison {
                 }
                 false => Setup::new(scenario, registry, &load, seed)?,
             };
-            Ok(self.one(setup))
+            Ok(self.one(setup, true))
         };
         self.variants.iter().enumerate().map(run).collect()
     }
 
-    fn one(&self, mut setup: Setup) -> ComparedRun {
+    fn one(&self, mut setup: Setup, recovery_time: bool) -> ComparedRun {
+        setup.recovery_time = recovery_time;
         setup.bugs.clone_from(&self.bugs);
         let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
         ComparedRun { scenario, topology, outcome: setup.run() }
@@ -190,40 +189,29 @@ pub struct Aspect {
     pub label: &'static str,
     /// What is measured.
     pub measure: Measure,
-    /// Of several samples of a run, such as its recoveries: the share that is at most this.
-    quantile: f64,
 }
 
 /// All aspects, in the order of tables. Less is better in each.
-pub const ASPECTS: [Aspect; 10] = [
-    Aspect::new("recovery-time-p50", "recovery time p50", Measure::Felt, 0.5),
-    Aspect::new("recovery-time-p90", "recovery time p90", Measure::Felt, 0.9),
-    Aspect::new("latency-p50", "latency p50", Measure::LatencyMedian, 0.5),
-    Aspect::new("latency-p99", "latency p99", Measure::Latency99, 0.5),
-    Aspect::new("duplicates", "duplicate outputs", Measure::Duplicates, 0.5),
-    Aspect::new("read-again", "records read again", Measure::ReadAgain, 0.5),
-    Aspect::new("network", "network traffic", Measure::Network, 0.5),
-    Aspect::new("disk", "disk traffic", Measure::Disk, 0.5),
-    Aspect::new("cpu", "CPU time", Measure::Cpu, 0.5),
-    Aspect::new("memory", "peak memory", Measure::Memory, 0.5),
+pub const ASPECTS: [Aspect; 9] = [
+    Aspect::new("recovery-time", "recovery time", Measure::RecoveryTime),
+    Aspect::new("latency-p50", "latency p50", Measure::LatencyMedian),
+    Aspect::new("latency-p99", "latency p99", Measure::Latency99),
+    Aspect::new("duplicates", "duplicate outputs", Measure::Duplicates),
+    Aspect::new("read-again", "records read again", Measure::ReadAgain),
+    Aspect::new("network", "network traffic", Measure::Network),
+    Aspect::new("disk", "disk traffic", Measure::Disk),
+    Aspect::new("cpu", "CPU time", Measure::Cpu),
+    Aspect::new("memory", "peak memory", Measure::Memory),
 ];
 
 impl Aspect {
-    const fn new(
-        name: &'static str,
-        label: &'static str,
-        measure: Measure,
-        quantile: f64,
-    ) -> Aspect {
-        Aspect { name, label, measure, quantile }
+    const fn new(name: &'static str, label: &'static str, measure: Measure) -> Aspect {
+        Aspect { name, label, measure }
     }
 
     /// The number of a run; none if it was not judged, or there was nothing to measure.
     pub fn of(&self, facts: &SweepFacts) -> Option<f64> {
-        let mut samples = self.measure.samples(facts);
-        samples.sort_by(f64::total_cmp);
-        let any = !samples.is_empty() && facts.verdict != "could-not-judge";
-        any.then(|| quantile(&samples, self.quantile))
+        self.measure.samples(facts).pop().filter(|_| facts.verdict != "could-not-judge")
     }
 
     /// The numbers of all runs of a variant in a few.

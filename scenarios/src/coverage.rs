@@ -70,7 +70,7 @@ fn reaches(scenario: &Scenario, probe: Probe) -> bool {
                 Operation::Rebalance { .. } | Operation::Leave { .. } | Operation::Join { .. }
             )
         }),
-        Probe::Spread => cluster.workers > 1,
+        Probe::Spread => cluster.workers > 1 && cluster.spread_tasks,
         Probe::LoadMoved => cluster.scheduler == Scheduler::Load,
         Probe::LocalStateTaken | Probe::LocalStateRefused | Probe::LocalStoreFailed => {
             matches!(state.backend, StateBackend::Log | StateBackend::Embedded)

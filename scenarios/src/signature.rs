@@ -16,8 +16,8 @@ pub struct Signature {
     /// The component that broke it; where there is none, the role of the processes that did, or
     /// `cluster`.
     pub component: String,
-    /// `calm` before the first fault; in an outage which phase of that; `lull` after the last fault
-    /// and all outages; otherwise `storm`. Of a threshold, which is about all of them, `run`.
+    /// `calm` before the first fault; in a restart which phase of that; `lull` after the last fault
+    /// and all restarts; otherwise `storm`. Of a threshold, which is about all of them, `run`.
     pub phase: String,
 }
 
@@ -39,7 +39,7 @@ impl Signature {
     }
 }
 
-/// Why a run is broken: a signature without the phase. In which outage a checker notices, and
+/// Why a run is broken: a signature without the phase. In which restart a checker notices, and
 /// whether other faults are still to come, depends on faults that have nothing to do with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Reason {
@@ -71,17 +71,16 @@ fn phase(violation: &Violation, outcome: &RunOutcome) -> &'static str {
     if struck.clone().all(|fault| fault > at) {
         return "calm";
     }
-    for recovery in &outcome.recoveries {
-        let mut end = recovery.began;
+    for restart in &outcome.restarts {
+        let mut end = restart.began;
         for (name, length) in [
-            ("detection", recovery.detection),
-            ("decision", recovery.decision),
-            ("restore", recovery.restore),
-            ("replay", recovery.replay),
-            ("catch-up", recovery.catch_up),
+            ("detection", restart.detection),
+            ("decision", restart.decision),
+            ("restore", restart.restore),
+            ("replay", restart.replay),
         ] {
             end += length;
-            if recovery.began <= at && at < end {
+            if restart.began <= at && at < end {
                 return name;
             }
         }

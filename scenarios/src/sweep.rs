@@ -32,6 +32,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::campaign::{self, Next, SharedLoader};
 use crate::input::Loader;
+use crate::outcome::UnknownRecovery;
 use crate::problem::Problem;
 use crate::run::Setup;
 use crate::scenario::Scenario;
@@ -58,6 +59,8 @@ pub struct Sweep {
     pub cells: Vec<Arc<Scenario>>,
     /// The seeds of each cell: the same in all of them, so that they meet the same chance.
     pub seeds: Range<u64>,
+    /// Whether the recovery time is measured, which doubles the work; true by default.
+    pub recovery_time: bool,
 }
 
 /// One run of a sweep.
@@ -85,13 +88,17 @@ impl Sweep {
             let message = "a scenario built in Rust has no keys to vary";
             return Err(Problem::new("", message));
         };
+        if (seeds.end - seeds.start).checked_mul(grid.cells() as u64).is_none() {
+            let message = "the sweep has more than 2^64 runs";
+            return Err(Problem::new("--seeds", message).help("write fewer seeds, e.g. 20"));
+        }
         let cell = |number: usize| {
             let mut all = settings.to_vec();
             all.extend(grid.settings(number));
             Scenario::parse_with(text, base.origin.source(), &all).map(Arc::new)
         };
         let cells = (0..grid.cells()).map(cell).collect::<Result<Vec<_>, _>>()?;
-        Ok(Sweep { grid, cells, seeds })
+        Ok(Sweep { grid, cells, seeds, recovery_time: true })
     }
 
     /// How many runs there are.
@@ -133,7 +140,8 @@ impl Sweep {
         let cell = (number / self.of_a_cell()) as usize;
         let seed = self.seeds.start + number % self.of_a_cell();
         let scenario = &self.cells[cell];
-        let outcome = Setup::new(scenario, registry, load, seed)?.run();
+        let setup = Setup::new(scenario, registry, load, seed)?;
+        let outcome = Setup { recovery_time: self.recovery_time, ..setup }.run();
         let facts = SweepFacts::of(&outcome, scenario);
         Ok(Row { cell, at: self.grid.labels(cell), seed, facts })
     }
@@ -197,6 +205,12 @@ impl Point {
     /// They in a few numbers.
     pub fn summary(&self, measure: Measure) -> Summary {
         Summary::of(&self.samples(measure))
+    }
+
+    /// The number of runs whose recovery time is unknown, and the reason of the first one.
+    pub fn unknown_recoveries(&self) -> Option<(u64, UnknownRecovery)> {
+        let mut reasons = self.runs.iter().filter_map(|run| run.facts.recovery_unknown);
+        reasons.next().map(|first| (reasons.count() as u64 + 1, first))
     }
 
     /// How many runs did not hold.

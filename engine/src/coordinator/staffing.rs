@@ -229,7 +229,8 @@ impl Staffing {
     /// Storm does it when slots are free, Flink's adaptive scheduler when task managers are back.
     pub(super) fn spread(&mut self, env: &mut Env) {
         let Some(assignment) = env.metadata().assignment().cloned() else { return };
-        if !env.is_running() || self.rebalancing.is_some() || !core::mem::take(&mut self.joined) {
+        let may_move = env.is_running() && !env.cluster().control.replacement.tasks_stay;
+        if !may_move || self.rebalancing.is_some() || !core::mem::take(&mut self.joined) {
             return;
         }
         let mut ready = usable_slots(env.ledger);

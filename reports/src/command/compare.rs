@@ -116,7 +116,7 @@ fn run(
     let until = args.time_limit.map(|limit| Instant::now() + limit);
     let mut results = Results::new(variants, seeds.clone(), shell::command(&repeat(args, &seeds)));
     let comparison = &variants.comparison;
-    let runs = (seeds.end - seeds.start) * comparison.variants.len() as u64;
+    let runs = (seeds.end - seeds.start).saturating_mul(comparison.variants.len() as u64);
     let mut progress = Progress::new(&results.name, runs);
     let one = |seed| comparison.run(registry, &|of, file| variants.files[of].load(file), seed);
     campaign::run(&one, super::jobs(args.jobs), seeds, &|_| true, |runs| {

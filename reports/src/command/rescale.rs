@@ -28,7 +28,7 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
     let mut first = Setup::new(&Arc::new(halfway(&scenario)), registry, &load, args.seed)?;
     first.bugs = super::bugs(&args.bugs)?;
     first.record = args.timeline;
-    first.chronicle = true;
+    (first.chronicle, first.recovery_time) = (true, true);
     // Expected rows are those of both runs together.
     let expected = std::mem::take(&mut first.expected);
     let rows = if expected.is_empty() { args.outputs.row_recording() } else { RowRecording::All };
@@ -51,7 +51,7 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
     let mut second = Setup::from_savepoint(&Arc::new(rescaled), registry, seed, &savepoint)?;
     second.bugs = super::bugs(&args.bugs)?;
     second.record = args.timeline;
-    second.chronicle = true;
+    (second.chronicle, second.recovery_time) = (true, true);
     (second.rows, second.expected) = (rows, expected);
     let (two, topology) = (Arc::clone(&second.scenario), Arc::clone(&second.topology));
     let outcome = second.run();

@@ -13,7 +13,6 @@ use stormglass_scenarios::sweep::facts::Measure;
 use stormglass_scenarios::sweep::grid::{Grid, GridAxis};
 use stormglass_scenarios::sweep::{Row, Sweep, Swept};
 use stormglass_scenarios::topologies::Registry;
-use stormglass_scenarios::units::Text;
 
 use super::folder::{Folder, Line};
 use super::progress::Progress;
@@ -81,7 +80,7 @@ pub struct SweepArgs {
 }
 
 fn measure(text: &str) -> Result<Measure, String> {
-    Measure::parse(text).map_err(|error| format!("{}; {}", error.message, error.help))
+    Measure::named(text).map_err(|error| format!("{}; {}", error.message, error.help))
 }
 
 /// The request, read and checked.
@@ -109,7 +108,8 @@ pub fn sweep(args: &SweepArgs, registry: &Registry) -> Result<CommandResult, Err
     }
     let asked = asked(args)?;
     asked.drawing.check(&asked.grid)?;
-    let sweep = Sweep::new(&asked.scenario, asked.grid.clone(), asked.seeds.clone())?;
+    let mut sweep = Sweep::new(&asked.scenario, asked.grid.clone(), asked.seeds.clone())?;
+    sweep.recovery_time = show::measures(&asked.drawing).iter().any(|of| of.phases().is_some());
     // An unknown topology is reported before anything runs.
     for cell in &sweep.cells {
         cell.topology(registry)?;
@@ -142,7 +142,7 @@ fn asked(args: &SweepArgs) -> Result<Asked, Problem> {
         let axes = args.vary.iter().map(|text| GridAxis::parse(text));
         let axes = axes.collect::<Result<Vec<_>, _>>()?;
         let measures = match &args.measure[..] {
-            [] => vec![Measure::Outage],
+            [] => vec![Measure::RecoveryTime],
             measures => measures.to_vec(),
         };
         return Ok(Asked {

@@ -19,7 +19,7 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::watch::Stamp;
 
 use crate::facts;
-use crate::summary::{PHASES, phases};
+use crate::summary::PHASES;
 use crate::words::{self, Names};
 
 mod flows;
@@ -81,8 +81,9 @@ fn cluster(story: &Story<'_>, chronicle: &Chronicle, tracks: &mut Tracks) {
         let track = format!("fault {}", fault.number);
         tracks.slice(story, CLUSTER, &track, band.from..band.until, name);
     }
-    for outage in &outcome.recoveries {
-        outage_phases(story, outage, tracks, CLUSTER);
+    let phases = outcome.recoveries.iter().flat_map(RecoveryFacts::course);
+    for (phase, from, length) in phases.filter(|(.., length)| !length.is_zero()) {
+        tracks.slice(story, CLUSTER, "recovery", from..from + length, PHASES[phase].0.to_string());
     }
     for (at, generation) in chronicle.generations.iter().enumerate() {
         let next = chronicle.generations.get(at + 1).map_or(outcome.ended, |next| next.granted);
@@ -110,16 +111,6 @@ fn cluster(story: &Story<'_>, chronicle: &Chronicle, tracks: &mut Tracks) {
             tracks.count(CLUSTER, "visible", "outputs/s", time, rate(bucket.visible));
             tracks.count(CLUSTER, "lag", "records", time, bucket.lag);
         }
-    }
-}
-
-fn outage_phases(story: &Story<'_>, outage: &RecoveryFacts, tracks: &mut Tracks, process: &str) {
-    let mut from = outage.began;
-    for ((name, _), length) in PHASES.iter().zip(phases(outage)) {
-        if !length.is_zero() {
-            tracks.slice(story, process, "recovery", from..from + length, name.to_string());
-        }
-        from += length;
     }
 }
 

@@ -2,11 +2,14 @@
 //! counters that end in `_total`, quantiles as summaries. The textfile collector of the node
 //! exporter and the push gateway read it.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use stormglass_scenarios::outcome::{ComponentFacts, LoadFacts, Quantiles, RunOutcome, abort_name};
+use stormglass_scenarios::outcome::{
+    ComponentFacts, LoadFacts, Quantiles, RecoveryTime, RunOutcome, abort_name,
+};
 
-use crate::summary::{PHASES, phases};
+use crate::summary::PHASES;
 
 #[cfg(test)]
 mod tests;
@@ -150,12 +153,27 @@ impl Page {
     }
 
     fn recoveries(&mut self, outcome: &RunOutcome) {
+        let mut reasons = BTreeMap::new();
+        for restart in &outcome.restarts {
+            *reasons.entry(restart.reason.name()).or_insert(0) += 1;
+        }
+        let reasons: Vec<(&str, u64)> = reasons.into_iter().collect();
+        self.counted("restarts_total", "Restarts of the job.", "reason", &reasons);
+        let time = match outcome.recovery_time {
+            RecoveryTime::NotMeasured | RecoveryTime::NoFaults => return,
+            RecoveryTime::Known(time) => nanos(time.as_nanos()),
+            RecoveryTime::Unknown(_) => "NaN".to_string(),
+        };
+        self.gauge("recovery_time_seconds", "The longest recovery; NaN if unknown.", &time);
+        if outcome.recovery_time.known().is_none() {
+            return;
+        }
         let recoveries = &outcome.recoveries;
-        self.counter("outages_total", "Recoveries from a failure.", recoveries.len() as u64);
-        let name = "outage_seconds_total";
-        self.family(name, "counter", "Recovery time by phase.");
+        self.counter("recoveries_total", "Recoveries from faults.", recoveries.len() as u64);
+        let name = "recovery_seconds_total";
+        self.family(name, "counter", "Time of all recoveries, by phase.");
         for (at, (phase, _)) in PHASES.iter().enumerate() {
-            let time: u64 = recoveries.iter().map(|recovery| phases(recovery)[at].as_nanos()).sum();
+            let time: u64 = recoveries.iter().map(|one| one.phases()[at].as_nanos()).sum();
             self.sample(name, &[("phase", phase)], &nanos(time));
         }
     }

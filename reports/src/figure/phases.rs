@@ -23,7 +23,7 @@ const PHASES: [(Measure, Colour, Hatch); 5] = [
 
 /// Recovery times at one number, in seconds.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Outages {
+pub struct Recoveries {
     /// The number.
     pub x: f64,
     /// The median of each phase.
@@ -32,7 +32,7 @@ pub struct Outages {
     pub whole: Summary,
 }
 
-impl Outages {
+impl Recoveries {
     /// Share of replay and catch-up in the medians.
     fn again(&self) -> f64 {
         let all: f64 = self.phases.iter().sum();
@@ -44,17 +44,18 @@ impl Outages {
 pub fn plot(seen: &Seen<'_>) -> Plot {
     let axis = &super::in_words(&seen.swept.grid.axes[0]);
     let others = vec![0; seen.swept.grid.axes.len() - 1];
-    let outages = |(x, point): (f64, &stormglass_scenarios::sweep::Point)| Outages {
+    let recoveries = |(x, point): (f64, &stormglass_scenarios::sweep::Point)| Recoveries {
         x,
         phases: PHASES.map(|(measure, ..)| point.summary(measure).p50),
-        whole: point.summary(Measure::Outage),
+        whole: point.summary(Measure::RecoveryTime),
     };
-    let all = seen.swept.along(0, &others).into_iter().map(outages);
-    let all: Vec<Outages> = all.filter(|outages| outages.whole.samples > 0).collect();
-    let samples: u64 = all.iter().map(|outages| outages.whole.samples).sum();
+    let all = seen.swept.along(0, &others).into_iter().map(recoveries);
+    let all: Vec<Recoveries> = all.filter(|recoveries| recoveries.whole.samples > 0).collect();
+    let samples: u64 = all.iter().map(|recoveries| recoveries.whole.samples).sum();
     let subtitle = format!(
-        "Scenario {}, by {}: time from a fault until outputs are on time again. Bars: median of \
-         each phase. Marks: median and 5th to 95th percentile of the total. {} recoveries.",
+        "Scenario {}, by {}: time from a fault until outputs are as timely as without faults. \
+         Bars: median of each phase. Marks: median and 5th to 95th percentile of the total. The \
+         longest recovery of each of {} runs.",
         seen.scenario.name,
         axis.name,
         crate::words::count(samples)
@@ -69,12 +70,12 @@ pub fn plot(seen: &Seen<'_>) -> Plot {
     }
 }
 
-fn panel(axis: &GridAxis, all: &[Outages]) -> Panel {
+fn panel(axis: &GridAxis, all: &[Recoveries]) -> Panel {
     let mut layers = Vec::new();
     for (at, (measure, colour, hatch)) in PHASES.into_iter().enumerate() {
-        let points = all.iter().map(|outages| {
-            let below: f64 = outages.phases[..at].iter().sum();
-            (outages.x, below, below + outages.phases[at])
+        let points = all.iter().map(|recoveries| {
+            let below: f64 = recoveries.phases[..at].iter().sum();
+            (recoveries.x, below, below + recoveries.phases[at])
         });
         let look = Look::new(colour, Dash::Solid, Mark::None, hatch);
         let label = measure.label().to_string();
@@ -83,7 +84,7 @@ fn panel(axis: &GridAxis, all: &[Outages]) -> Panel {
     let whole = all.iter().map(|one| (one.x, one.whole.p50, one.whole.p5, one.whole.p95));
     let look = Look::new(Colour::Ink, Dash::Solid, Mark::Diamond, Hatch::Plain);
     layers.push(Layer::Marks { points: whole.collect(), look, label: String::new() });
-    let numbers = || all.iter().map(|outages| outages.x);
+    let numbers = || all.iter().map(|recoveries| recoveries.x);
     let log = Axis::wants_log(numbers());
     // Room for half a bar at both ends.
     let mut x = Axis::around(&axis.name, axis.unit, log, numbers());
@@ -93,22 +94,22 @@ fn panel(axis: &GridAxis, all: &[Outages]) -> Panel {
         (x.from, x.to) = (first / half, last * half);
     }
     let heights = layers.iter().flat_map(Layer::heights);
-    let unit = Measure::Outage.unit();
+    let unit = Measure::RecoveryTime.unit();
     let y = Axis::around("recovery time", unit, false, heights);
     Panel { title: String::new(), x, y, layers }
 }
 
 /// How the recovery time changes, and its longest phases.
-pub fn title(axis: &GridAxis, all: &[Outages]) -> String {
+pub fn title(axis: &GridAxis, all: &[Recoveries]) -> String {
     if all.is_empty() {
-        return "No recovery was completed".to_string();
+        return "No run has a known recovery time".to_string();
     }
     let place = |x: f64| quantity(x, axis.unit);
-    let measure = Measure::Outage;
+    let measure = Measure::RecoveryTime;
     let line: Vec<_> = all.iter().map(|one| measured(measure, one.x, &one.whole)).collect();
     let runs = capital(&sentence(measure.label(), measure.unit(), axis, &line));
-    let mostly = all.iter().position(|outages| outages.again() > 0.5);
-    let stays = |from: usize| all[from..].iter().all(|outages| outages.again() > 0.5);
+    let mostly = all.iter().position(|recoveries| recoveries.again() > 0.5);
+    let stays = |from: usize| all[from..].iter().all(|recoveries| recoveries.again() > 0.5);
     match mostly {
         Some(0) if stays(0) => format!("{runs}; most of it is replay and catch-up"),
         Some(from) if stays(from) => {

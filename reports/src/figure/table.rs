@@ -25,14 +25,14 @@ pub const COLUMNS: &[Column] = &[
     ("faults", |f| f.faults.to_string()),
     ("useful_ppm", |f| f.useful_ppm.to_string()),
     ("model_ppm", |f| f.model_ppm.map_or(String::new(), |ppm| ppm.to_string())),
-    ("outages", |f| f.outages.len().to_string()),
-    ("interrupted", |f| f.interrupted.to_string()),
-    ("outage_ns", |f| median(f.outages.iter().map(|phases| phases.iter().sum()))),
-    ("detection_ns", |f| median(f.outages.iter().map(|phases| phases[0]))),
-    ("decision_ns", |f| median(f.outages.iter().map(|phases| phases[1]))),
-    ("restore_ns", |f| median(f.outages.iter().map(|phases| phases[2]))),
-    ("replay_ns", |f| median(f.outages.iter().map(|phases| phases[3]))),
-    ("catch_up_ns", |f| median(f.outages.iter().map(|phases| phases[4]))),
+    ("restarts", |f| f.restarts.to_string()),
+    ("recovery_time_ns", |f| phases(f, 0..5)),
+    ("recovery_time_unknown", |f| f.recovery_unknown.map_or("", |why| why.name()).to_string()),
+    ("detection_ns", |f| phases(f, 0..1)),
+    ("decision_ns", |f| phases(f, 1..2)),
+    ("restore_ns", |f| phases(f, 2..3)),
+    ("replay_ns", |f| phases(f, 3..4)),
+    ("catch_up_ns", |f| phases(f, 4..5)),
     ("suspicions", |f| f.suspicions.to_string()),
     ("wrong_suspicions", |f| f.wrong_suspicions.to_string()),
     ("noticed_p50_ns", |f| if_any(f.noticed[0], f.noticed[1])),
@@ -66,11 +66,9 @@ fn if_any(any: u64, value: u64) -> String {
     if any > 0 { value.to_string() } else { String::new() }
 }
 
-/// The lower one of two in the middle.
-fn median(values: impl Iterator<Item = u64>) -> String {
-    let mut values: Vec<u64> = values.collect();
-    values.sort_unstable();
-    values.get(values.len().saturating_sub(1) / 2).map_or(String::new(), u64::to_string)
+/// The sum of some phases of a run's longest recovery.
+fn phases(facts: &SweepFacts, those: std::ops::Range<usize>) -> String {
+    facts.recovery.map_or(String::new(), |all| all[those].iter().sum::<u64>().to_string())
 }
 
 /// `runs.csv`.

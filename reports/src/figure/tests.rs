@@ -40,7 +40,7 @@ fn an_unknown_figure_is_answered_with_the_nearest() {
 
 #[test]
 fn what_has_no_numbers_cannot_be_drawn() {
-    let drawing = Drawing::Lines { measures: vec![Measure::Outage], says: None };
+    let drawing = Drawing::Lines { measures: vec![Measure::RecoveryTime], says: None };
     let grid = |text: &str| Grid { axes: vec![GridAxis::parse(text).unwrap()] };
     assert!(drawing.check(&grid("a=1s,2s")).is_ok());
     let problem = drawing.check(&grid("state.backend=file,log")).unwrap_err().to_string();

@@ -86,13 +86,9 @@ fn overhead(assumptions: Assumptions, point: &Point) -> [f64; 3] {
     };
     let ended = |facts: &SweepFacts| facts.ended_ns as f64 / 1e9;
     let checkpoints = over_runs(&|facts| facts.completed as f64 * assumptions.cost / ended(facts));
-    let outages = over_runs(&|facts| {
-        let down: u64 = facts.outages.iter().map(|phases| phases[..3].iter().sum::<u64>()).sum();
-        let each = down as f64 / 1e9 / facts.outages.len().max(1) as f64;
-        each * (facts.outages.len() as u64 + facts.interrupted) as f64 / ended(facts)
-    });
+    let down = over_runs(&|facts| facts.downtime.1 as f64 / 1e9 / ended(facts));
     let missing = 1.0 - mean(&point.samples(Measure::UsefulWork)).0;
-    [checkpoints, outages, (missing - checkpoints - outages).max(0.0)]
+    [checkpoints, down, (missing - checkpoints - down).max(0.0)]
 }
 
 impl MeasuredWork {

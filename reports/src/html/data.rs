@@ -13,7 +13,7 @@ use stormglass_sim::time::{Instant, Span};
 
 use super::causes::Events;
 use crate::summary::Report;
-use crate::text::suspected;
+use crate::text;
 use crate::timeline::{self, TimelineEvent};
 use crate::words::{self, Names};
 
@@ -180,7 +180,7 @@ impl Data {
             lives: chronicle.lives.iter().map(|life| lanes.life(life)).collect(),
             faults: outcome.faults.iter().map(fault).collect(),
             bands: chronicle.bands.iter().map(|band| lanes.band(band)).collect(),
-            recoveries: outcome.recoveries.iter().map(recovery).collect(),
+            recoveries: outcome.recoveries.iter().flat_map(recovery).collect(),
             violations: (outcome.violations().iter())
                 .map(|violation| Violated {
                     at: micros(violation.at),
@@ -296,14 +296,17 @@ fn fault(fault: &stormglass_scenarios::outcome::FaultOutcome) -> Fault {
     }
 }
 
-fn recovery(recovery: &stormglass_scenarios::outcome::RecoveryFacts) -> RecoveryFacts {
-    let cut = if recovery.interrupted { ", interrupted" } else { "" };
-    let total = words::span(recovery.total());
-    RecoveryFacts {
-        title: format!("recovery time {total}{cut}; suspected {}", suspected(recovery)),
-        began: micros(recovery.began),
-        phases: crate::summary::phases(recovery).map(|span| span.as_nanos() / 1_000),
-    }
+/// The stages of a recovery, one for each of its restarts.
+fn recovery(recovery: &stormglass_scenarios::outcome::RecoveryFacts) -> Vec<RecoveryFacts> {
+    let time = text::recovery::time(recovery.time()).unwrap_or_default();
+    let title = format!("recovery time {time}; {}", text::recovery::note(recovery));
+    let beginnings = recovery.course().filter(|(phase, ..)| *phase == 0).map(|(_, from, _)| from);
+    let stage = |(began, phases): (Instant, &[Span; 5])| RecoveryFacts {
+        title: title.clone(),
+        began: micros(began),
+        phases: phases.map(|span| span.as_nanos() / 1_000),
+    };
+    beginnings.zip(&recovery.stages).map(stage).collect()
 }
 
 fn checkpoint(history: &chronicle::CheckpointHistory) -> Checkpoint {

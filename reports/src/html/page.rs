@@ -3,13 +3,15 @@
 use std::fmt::Write;
 
 use stormglass_scenarios::chronicle::{CheckpointHistory, Chronicle, End};
-use stormglass_scenarios::outcome::{ComponentFacts, FaultOutcome, LoadFacts, RecoveryFacts};
+use stormglass_scenarios::outcome::{
+    ComponentFacts, FaultOutcome, LoadFacts, RecoveryFacts, RestartFacts,
+};
 use stormglass_sim::time::Instant;
 
 use super::data::Data;
 use crate::page::{Align, escaped};
-use crate::summary::{COMPONENTS, PHASES, Report, phases};
-use crate::text::suspected;
+use crate::summary::{COMPONENTS, PHASES, Report};
+use crate::text::recovery as text;
 use crate::words::{self, count, plural};
 
 const STYLE: &str = include_str!("style.css");
@@ -45,7 +47,8 @@ pub fn page(report: &Report<'_>) -> String {
         violations(report),
         stage(&data),
         faults(report, chronicle),
-        outages(report),
+        recoveries(report),
+        restarts(report),
         checkpoints(report, chronicle),
         went_through(report),
         components(report),
@@ -108,9 +111,11 @@ fn tiles(report: &Report<'_>) -> String {
         let effective = outcome.effective_faults();
         tile(format!("{effective} of {}", outcome.faults.len()), "faults took effect".to_string());
     }
-    if let Some(longest) = outcome.recoveries.iter().map(RecoveryFacts::total).max() {
-        let restarts = plural(outcome.recoveries.len() as u64, "restart");
-        tile(words::span(longest), format!("max recovery time; {restarts}"));
+    let restarts = plural(outcome.restarts.len() as u64, "restart");
+    if let Some(time) = text::time(outcome.recovery_time) {
+        tile(time, format!("recovery time; {restarts}"));
+    } else if !outcome.restarts.is_empty() {
+        tile(restarts, "without a fault".to_string());
     }
     if checkpoints.triggered > 0 {
         let (done, all) = (count(checkpoints.completed), count(checkpoints.triggered));
@@ -248,14 +253,36 @@ fn faults(report: &Report<'_>, chronicle: &Chronicle) -> String {
     table("faults", "Faults", &note, &columns, &rows)
 }
 
-fn outages(report: &Report<'_>) -> String {
-    let outages = &report.outcome.recoveries;
-    if outages.is_empty() {
+fn restarts(report: &Report<'_>) -> String {
+    let restarts = &report.outcome.restarts;
+    if restarts.is_empty() {
         return String::new();
     }
-    let longest = outages.iter().map(RecoveryFacts::total).max().unwrap_or_default();
-    let of = |outage: &RecoveryFacts| {
-        let bar: String = (phases(outage).iter().zip(PHASES))
+    let of = |restart: &RestartFacts| {
+        let cells = [
+            (true, text::fault(restart.fault)),
+            (true, words::instant(restart.decided())),
+            (false, text::origin(restart, report.scenario.recovery)),
+            (true, words::span(restart.downtime())),
+            (false, escaped(&text::reason(restart))),
+        ];
+        row(Some((restart.began, restart.end())), "", &cells)
+    };
+    let columns = ["#fault", "#at", "from", "#downtime", "reason"];
+    let rows: Vec<String> = restarts.iter().map(of).collect();
+    table("restarts", "Restarts", &plural(rows.len() as u64, "restart"), &columns, &rows)
+}
+
+fn recoveries(report: &Report<'_>) -> String {
+    let (time, recoveries) = (report.outcome.recovery_time, &report.outcome.recoveries);
+    let note = match (time.unknown(), text::time(time)) {
+        (Some(why), _) => format!("unknown: {}", text::unknown(why)),
+        (None, Some(time)) if !recoveries.is_empty() => format!("longest: {time}"),
+        _ => return String::new(),
+    };
+    let longest = recoveries.iter().map(RecoveryFacts::length).max().unwrap_or_default();
+    let of = |recovery: &RecoveryFacts| {
+        let bar: String = (recovery.phases().iter().zip(PHASES))
             .map(|(length, (name, _))| {
                 let share = length.as_nanos() as f64 * 100.0 / longest.as_nanos().max(1) as f64;
                 let title = format!("{name} {}", words::span(*length));
@@ -263,20 +290,15 @@ fn outages(report: &Report<'_>) -> String {
                 format!("<i title=\"{title}\" style=\"{style}\"></i>")
             })
             .collect();
-        let mut cells = vec![
-            (true, outage.fault.map_or("-".to_string(), |fault| fault.to_string())),
-            (false, escaped(&suspected(outage))),
-            (false, outage.checkpoint.map_or("none".to_string(), |id| format!("chk{id}"))),
-        ];
-        cells.extend(phases(outage).map(|length| (true, words::span(length))));
-        cells.push((true, words::span(outage.total())));
+        let mut cells = vec![(true, text::fault(recovery.fault)), (false, text::note(recovery))];
+        cells.extend(recovery.phases().map(|length| (true, words::span(length))));
+        cells.push((true, text::time(recovery.time()).unwrap_or_default()));
         cells.push((false, format!("<div class=\"phases\">{bar}</div>")));
-        row(Some((outage.began, outage.began + outage.total())), "", &cells)
+        row(Some((recovery.began, recovery.began + recovery.length())), "", &cells)
     };
     let columns = [
         "#fault",
-        "suspected",
-        "checkpoint",
+        "restarts",
         "#detection",
         "#decision",
         "#restore",
@@ -285,9 +307,8 @@ fn outages(report: &Report<'_>) -> String {
         "#total",
         "phases",
     ];
-    let rows: Vec<String> = outages.iter().map(of).collect();
-    let note = plural(outages.len() as u64, "restart");
-    table("outages", "Recovery", &note, &columns, &rows)
+    let rows: Vec<String> = recoveries.iter().map(of).collect();
+    table("recoveries", "Recovery time", &note, &columns, &rows)
 }
 
 fn checkpoints(report: &Report<'_>, chronicle: &Chronicle) -> String {

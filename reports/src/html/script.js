@@ -160,9 +160,9 @@ function drawFaults() {
 function drawRecovery() {
   const { y, h } = rows.recovery;
   label("recovery", "recovery");
-  for (const outage of D.recoveries) {
-    let from = outage.began;
-    outage.phases.forEach((length, phase) => {
+  for (const recovery of D.recoveries) {
+    let from = recovery.began;
+    recovery.phases.forEach((length, phase) => {
       if (length > 0) box(PHASES[phase], x(from), y + 4, x(from + length), y + h - 4);
       const left = Math.max(x(from), LEFT);
       if (Math.min(x(from + length), width - RIGHT) - left > 62) say(PHASES[phase], left + 5, y + h / 2, on(PHASES[phase]), "left", 11, "600");
@@ -368,8 +368,8 @@ function under(px, py) {
     if (fault) return { t, head: `fault ${fault.number}: ${fault.target}, ${fault.what}`, body: `${seconds(fault.at)}\n${fault.effect}` };
   }
   if (within("recovery", py)) {
-    const outage = D.recoveries.find(o => t >= o.began - near && t <= o.began + o.phases.reduce((a, b) => a + b, 0) + near);
-    if (outage) return { t, head: outage.title, body: PHASES.map((name, i) => `${name} ${span(outage.phases[i])}`).join("\n") };
+    const recovery = D.recoveries.find(o => t >= o.began - near && t <= o.began + o.phases.reduce((a, b) => a + b, 0) + near);
+    if (recovery) return { t, head: recovery.title, body: PHASES.map((name, i) => `${name} ${span(recovery.phases[i])}`).join("\n") };
   }
   if (within("generations", py)) {
     const at = D.generations.findLastIndex(g => g.granted <= t);

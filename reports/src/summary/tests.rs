@@ -1,9 +1,9 @@
 use stormglass_sim::time::Span;
 
-use super::{BAR, bar};
+use super::recovery::{BAR, bar};
 
 #[test]
-fn a_bar_ends_where_its_outage_does() {
+fn a_bar_ends_where_its_recovery_does() {
     let millis = |n: [u64; 5]| n.map(Span::millis);
     let whole = Span::millis(880);
     let longest = bar(&millis([220, 220, 220, 110, 110]), whole, BAR);

@@ -83,6 +83,10 @@ impl Names<'_> {
                 let numbers = rows::difference_in_numbers(difference);
                 format!("the table of {sink} differs from `{file}`: {numbers}")
             }
+            Finding::ThresholdUnknown { threshold, why } => {
+                let (bound, why) = (threshold.bound(), super::recovery::unknown(*why));
+                format!("{} is unknown, threshold {bound}: {why}", threshold.metric)
+            }
             Finding::ThresholdMissed { threshold, found } => {
                 let found = amount(*found);
                 format!("{} is {found}, threshold {}", threshold.metric, threshold.bound())

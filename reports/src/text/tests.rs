@@ -305,6 +305,10 @@ fn every_finding_has_its_sentence() {
         missed("latency.p99 < 2s", Amount::Time(Span::millis(2_300))),
         missed("lag.max <= 500", Amount::Records(12_000)),
         missed("throughput >= 1k/s", Amount::Rate(981_530)),
+        F::ThresholdUnknown {
+            threshold: Threshold::parse("recovery-time.max < 1s").unwrap(),
+            why: stormglass_scenarios::outcome::UnknownRecovery::BaselineSilent,
+        },
         R::EarlyChange { index: Index(7), term: Term(2) }.of(leader),
         C::RestartedInVain { generation }.of(leader),
         F::Submitted { of, finding: Box::new(F::SinkFailed { task: publish }) },

@@ -30,12 +30,22 @@ fn a_comparison_of_recovery_mechanisms() {
     );
     assert_eq!(
         (read("comparison.csv").lines().count(), read("runs.csv").lines().count()),
-        (21, 13)
+        (19, 13)
     );
     // Nothing is written over.
     let again = folder.run(&[&SMALL[..], &["--seeds=6", "--out=there"]].concat());
     assert_eq!(again.code, Some(64));
     assert!(again.err.contains("there: this folder is not empty"), "{}", again.err);
+}
+
+#[test]
+fn a_default_has_its_name_and_any_number_of_seeds_is_accepted() {
+    let more = ["--against=topology.sinks.publish=idempotent", "--time-limit=1ms", "--jobs=1"];
+    let seeds = format!("--seeds={}", u64::MAX);
+    let arguments = [&SMALL[..2], &SMALL[3..], &more, &[&seeds]].concat();
+    let ended = Folder::new("comparison-default").run(&arguments);
+    assert_eq!(ended.code, Some(0), "{}", ended.err);
+    assert!(ended.out.contains("(default)") && !ended.out.contains("none"), "{}", ended.out);
 }
 
 #[test]

@@ -151,7 +151,7 @@ fn metrics_are_what_prometheus_reads() {
     assert!(families.len() > 25, "{families:?}");
     let shown: Vec<&str> = text
         .lines()
-        .filter(|line| line.contains("checkpoint") || line.contains("outage"))
+        .filter(|line| ["checkpoint", "recover", "restarts_"].iter().any(|of| line.contains(of)))
         .collect();
     insta::assert_snapshot!(shown.join("\n"));
 }

@@ -63,7 +63,8 @@ fn the_page_is_whole_and_needs_nothing_else() {
     }
     let (data, document) = parts(&page);
     nested(&document);
-    let sections = ["tiles", "timeline", "faults", "outages", "checkpoints", "flow", "plan"];
+    let sections =
+        ["tiles", "timeline", "faults", "recoveries", "restarts", "checkpoints", "flow", "plan"];
     let ids: BTreeSet<&str> =
         document.split(" id=\"").skip(1).map(|rest| rest.split('"').next().unwrap()).collect();
     for id in sections.into_iter().chain(["drawing", "panel", "tip", "repeat", "data"]) {
@@ -100,7 +101,13 @@ fn the_page_draws_what_was_run() {
     };
     assert_eq!(data["end"].as_u64().unwrap(), outcome["ended_ns"].as_u64().unwrap() / 1_000);
     assert_eq!(length(&data["faults"]), length(&outcome["faults"]));
-    assert_eq!(length(&data["recoveries"]), length(&outcome["recoveries"]));
+    assert_eq!(length(&data["generations"]), length(&outcome["restarts"]) + 1);
+    let stages = data["recoveries"].as_array().unwrap().iter();
+    let phases = stages.flat_map(|stage| stage["phases"].as_array().unwrap());
+    let drawn: u64 = phases.map(|micros| micros.as_u64().unwrap()).sum();
+    let recoveries = outcome["recoveries"].as_array().unwrap().iter();
+    let measured: u64 = recoveries.map(|of| of["recovery_time_ns"].as_u64().unwrap()).sum();
+    assert!(drawn > 0 && drawn.abs_diff(measured / 1_000) < 100, "{drawn} us, {measured} ns");
     assert_eq!(Value::from(length(&data["checkpoints"])), outcome["checkpoints"]["triggered"]);
     assert_eq!(Value::from(sum("read") + sum("again")), outcome["flow"]["read"]);
     assert_eq!(Value::from(sum("again")), outcome["flow"]["replayed"]);

@@ -111,7 +111,12 @@ fn what_is_gone_for_good() {
             let ended = folder.run(&[&run[..], &["--set", "input.words.count=5000"]].concat());
             assert_eq!((ended.code, ended.err.as_str()), (Some(2), ""), "{}", ended.out);
             narrow(&ended.out);
-            ended.out[..ended.out.find("\nFailovers").or(ended.out.find("\nThroughput")).unwrap()]
+            ended.out[..ended
+                .out
+                .find("\nRestarts")
+                .or(ended.out.find("\nRecovery time"))
+                .or(ended.out.find("\nThroughput"))
+                .unwrap()]
                 .to_string()
         });
     insta::assert_snapshot!(pages.join("\n\n"));

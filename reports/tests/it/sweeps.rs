@@ -82,8 +82,8 @@ fn what_makes_no_sense_is_refused() {
         ),
         (vec!["sweep", "interval", "--vary", "state.backend=file,log"], "has no numbers"),
         (
-            vec!["sweep", "interval", "--vary", "input.rate=1/s,9/s", "--measure", "outages"],
-            "did you mean `outage`",
+            vec!["sweep", "interval", "--vary", "input.rate=1/s,9/s", "--measure", "recovery-tim"],
+            "did you mean `recovery-time`",
         ),
     ] {
         let ended = folder.run(&arguments);

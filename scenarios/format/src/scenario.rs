@@ -108,7 +108,7 @@ pub use recovery::{Alignment, BarrierSettings, Guarantee, RecoveryMechanism};
 pub use state::{KeyedStateSettings, StateBackend};
 pub use submission::SubmissionSpec;
 pub use target::{Actor, Role, Target};
-pub use threshold::{Amount, Comparison, Metric, Threshold};
+pub use threshold::{Amount, Comparison, Metric, Threshold, UnknownRecovery};
 pub use time::Time;
 pub use topology::{TopologyChoice, TopologySettings};
 

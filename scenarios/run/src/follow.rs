@@ -34,7 +34,7 @@ pub(crate) struct Protocols {
     pub(crate) leadership: Leadership,
 }
 
-/// What is left to make up for of an outage, as the metrics measure it.
+/// The work that the sources have left after a restart.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Backlog {
     /// Sources have not passed the offsets that they had at the fault.

@@ -6,9 +6,7 @@ use std::sync::Arc;
 use stormglass_engine::api::topology::{Component, ComponentKind, Input, Topology};
 use stormglass_engine::api::window::LATE;
 use stormglass_engine::model::checkpoint::CheckpointKind;
-use stormglass_engine::model::ids::{
-    CheckpointId, Child, ComponentId, Generation, Partition, Root, TaskId,
-};
+use stormglass_engine::model::ids::{CheckpointId, Child, Generation, Partition, Root, TaskId};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::acking::Acking;
 use stormglass_engine::observation::wire::WireEvent;
@@ -37,20 +35,24 @@ mod leaders;
 mod load;
 pub(crate) mod recorder;
 mod recovery;
+mod restarts;
 pub(crate) mod series;
 #[cfg(test)]
 mod tests;
+mod timeliness;
 mod useful;
 
 use detection::Detection;
 use leaders::Leaders;
 use recorder::Recorder;
+use restarts::{Offsets, Restarts};
 use useful::Useful;
 
 pub(crate) use histogram::Histogram;
 pub(crate) use load::Load;
-use recovery::Visible;
-pub(crate) use recovery::{Outages, Struck};
+pub(crate) use recovery::{ActiveFault, History};
+pub(crate) use restarts::Struck;
+pub(crate) use timeliness::{Baseline, Measuring, Timeliness};
 
 /// How often the lag is looked at.
 pub(crate) const SAMPLE: Span = Span::millis(100);
@@ -65,7 +67,9 @@ const STANDS_STILL: Span = Span::secs(10);
 pub(crate) struct Metrics {
     topology: Arc<Topology>,
     log: InputLog,
-    pub(crate) outages: Outages,
+    pub(crate) restarts: Restarts,
+    /// Compares the run with one without faults, if the recovery time is measured.
+    pub(crate) timeliness: Option<Box<Timeliness>>,
     leaders: Leaders,
     detection: Detection,
     /// By task, the place of its component's first partition in the lists below, which have each
@@ -99,7 +103,6 @@ pub(crate) struct Metrics {
     last_new: Instant,
     useful: Useful,
     latency: Histogram,
-    visible: Visible,
     checkpoint_time: Histogram,
     checkpoints: CheckpointFacts,
     /// When the last checkpoint was triggered.
@@ -136,7 +139,8 @@ impl Metrics {
         let to_read = begin.len() as u64 / log.partitions.len().max(1) as u64 * log.len();
         Metrics {
             places,
-            outages: Outages::default(),
+            restarts: Restarts::new(run),
+            timeliness: None,
             leaders: Leaders::default(),
             detection: Detection::default(),
             to_read: to_read - begin.iter().sum::<u64>(),
@@ -156,7 +160,6 @@ impl Metrics {
             last_new: Instant::ZERO,
             useful: Useful::new(&topology, storm),
             latency: Histogram::default(),
-            visible: Visible::default(),
             checkpoint_time: Histogram::default(),
             checkpoints: CheckpointFacts::default(),
             triggered: Instant::ZERO,
@@ -185,12 +188,13 @@ impl Metrics {
         if generation == newest {
             // What an older generation still does has no effect.
             self.useful.executed(task, inputs);
-            let place = |one: Option<&Observation>| match one {
-                Some(Observation::Executed { root, .. }) => self.place_in_input(*root),
-                _ => None,
-            };
+            let place = |one: Option<&Observation>| self.place_in_input(root_of(one?)?);
             if let (Some(first), Some(last)) = (place(all.first()), place(all.last())) {
                 self.useful.covers(task, first, last);
+            }
+            self.restarts.executed(now, all.iter().filter_map(root_of));
+            if self.timeliness.is_some() {
+                self.time_execution(now, task, all);
             }
         }
         if from != TaskId::BROKER {
@@ -216,6 +220,24 @@ impl Metrics {
             self.read(now, task, (first, more as u64 + 1), generation == newest);
             rest = &after[more..];
         }
+    }
+
+    #[inline(never)]
+    fn time_execution(&mut self, now: Instant, task: TaskId, all: &[Observation]) {
+        let Some(mut timeliness) = self.timeliness.take() else { return };
+        let (component, failed) = (self.topology.component_of(task).id, self.restarts.last_began());
+        // One by one: the result must not depend on how observations are grouped.
+        for arrival in all.iter().filter_map(|one| self.arrival(root_of(one)?)) {
+            timeliness.executed(now, component, arrival, failed);
+        }
+        self.timeliness = Some(timeliness);
+    }
+
+    /// When a record arrived; none for a timer.
+    #[inline]
+    fn arrival(&self, root: Root) -> Option<Instant> {
+        let log = self.log.partitions.get(usize::from(root.partition().0))?;
+        Some(log.records().get(root.offset() as usize)?.arrival)
     }
 
     /// How far behind the start of the input a record is, in units of 2^-32 of the whole.
@@ -263,21 +285,19 @@ impl Metrics {
     }
 
     /// Outputs can be read from now on.
-    fn became_visible(&mut self, now: Instant, task: TaskId, roots: &[Root]) {
-        let ComponentId(component) = self.topology.component_of(task).id;
-        self.published[usize::from(component)] += roots.len() as u64;
+    fn became_visible(&mut self, now: Instant, task: TaskId, roots: &[Root], is_transaction: bool) {
+        let sink = self.topology.component_of(task).id;
+        self.published[usize::from(sink.0)] += roots.len() as u64;
         // In a loop of their own, many of these old records are fetched from memory at once.
         let mut arrivals = Vec::with_capacity(roots.len());
-        arrivals.extend(roots.iter().filter_map(|root| {
-            let log = self.log.partitions.get(usize::from(root.partition().0))?;
-            Some(log.records().get(root.offset() as usize)?.arrival)
-        }));
+        arrivals.extend(roots.iter().filter_map(|root| self.arrival(*root)));
         arrivals.iter().for_each(|at| self.latency.add(now.since(*at).as_nanos()));
         if let Some(recorder) = &mut self.recorder {
             arrivals.iter().for_each(|at| recorder.visible(now, now.since(*at)));
         }
-        if let Some(first) = arrivals.into_iter().min() {
-            self.visible.output(now, now.since(first), now < self.calm_until);
+        if let Some(timeliness) = self.timeliness.as_mut().filter(|_| !roots.is_empty()) {
+            let (oldest, failed) = (arrivals.into_iter().min(), self.restarts.last_began());
+            timeliness.visible(now, (sink, is_transaction), oldest, failed);
         }
     }
 
@@ -305,10 +325,10 @@ impl Metrics {
         let now = at.time;
         match *what {
             Observation::Appended { task, root, .. } | Observation::Upserted { task, root, .. } => {
-                return self.became_visible(now, task, &[root]);
+                return self.became_visible(now, task, &[root], false);
             }
             Observation::Published { task, .. } => {
-                self.became_visible(now, task, &protocols.transactions.visible);
+                self.became_visible(now, task, &protocols.transactions.visible, true);
             }
             Observation::Acking(Acking::Kept { component, next }) => {
                 let place = self.place(self.topology.component(component).first_task, next);
@@ -318,9 +338,6 @@ impl Metrics {
                 self.lag = None;
             }
             Observation::Acking(Acking::Continued { task, .. }) => self.continued(task),
-            Observation::Acking(Acking::Committed { waiting, .. }) => {
-                self.visible.waiting(now, waiting, now < self.calm_until);
-            }
             Observation::Granted { restore, .. } => {
                 self.checkpoints.restored += u64::from(restore.is_some());
                 self.lag = None;
@@ -344,6 +361,9 @@ impl Metrics {
                 self.checkpoints.last_bytes = bytes;
                 if let Some(completed) = protocols.checkpoints.get(checkpoint) {
                     self.checkpoint_time.add(now.since(completed.triggered).as_nanos());
+                    if let Some(timeliness) = &mut self.timeliness {
+                        timeliness.triggered = completed.triggered;
+                    }
                 }
             }
             Observation::CheckpointUnreadable { checkpoint } => self.retained.remove(checkpoint),
@@ -368,7 +388,8 @@ impl Metrics {
             recorder.observed(at, what);
         }
         self.useful.observed(what, protocols.generations.generation);
-        self.outages.observed(now, what, &self.furthest);
+        let offsets = Offsets { furthest: &self.furthest, position: &self.position };
+        self.restarts.observed(at, what, &protocols.generations, offsets);
         self.leaders.observed(at, what, &protocols.leadership);
         self.detection.observed(at, what);
     }
@@ -420,7 +441,7 @@ impl Metrics {
     pub(crate) fn sample(&mut self, now: Instant, deaths: &[(NodeId, Option<Instant>)]) {
         if !deaths.is_empty() {
             let of = |node| deaths.iter().find(|(one, _)| *one == node).and_then(|(_, at)| *at);
-            self.outages.look(of);
+            self.restarts.look(of);
             self.detection.look(of);
         }
         if now >= self.next_arrival {
@@ -447,9 +468,7 @@ impl Metrics {
             self.calm_lag = Some(self.calm_lags.iter().find(reaches).map_or(0, |(lag, _)| *lag));
         }
         let calm = self.calm_lag.unwrap_or(u64::MAX);
-        let rest = lag == 0 && now >= self.input_ends;
-        let on_time = self.visible.on_time(now, rest).filter(|_| lag <= calm);
-        self.outages.sampled(now, &self.position, on_time);
+        self.restarts.sampled(now, &self.position, lag <= calm);
     }
 
     /// Counts what has arrived since the last look.
@@ -607,6 +626,15 @@ impl Metrics {
     pub(crate) fn published(&self) -> BTreeMap<String, u64> {
         let sinks = self.sinks();
         sinks.map(|c| (c.name.to_string(), self.published[usize::from(c.id.0)])).collect()
+    }
+}
+
+/// The record of an executed tuple.
+#[inline]
+const fn root_of(observation: &Observation) -> Option<Root> {
+    match *observation {
+        Observation::Executed { root, .. } => Some(root),
+        _ => None,
     }
 }
 

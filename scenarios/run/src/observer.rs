@@ -247,7 +247,7 @@ impl RunObserver {
 
     /// In which phase each protocol is.
     pub(crate) fn moment(&self, now: Instant) -> Moment {
-        self.protocols.moment(now, self.metrics.outages.backlog())
+        self.protocols.moment(now, self.metrics.restarts.backlog())
     }
 
     /// What became of a checkpoint, for whoever looks at the disks.
@@ -318,7 +318,7 @@ impl RunObserver {
     #[cold]
     fn fire(&mut self, at: Stamp, what: &Observation, echo: bool) -> Watch {
         let kind = EventKind::of(what).filter(|_| !echo);
-        let backlog = self.metrics.outages.backlog();
+        let backlog = self.metrics.restarts.backlog();
         let RunObserver { places, topology, protocols, triggers, count, counts, .. } = self;
         let targets = TargetResolver { places, topology, protocols };
         let seen = Seen { at, what, kind, targets, backlog };
@@ -383,7 +383,10 @@ impl Watcher<Node> for RunObserver {
                 self.staged(at, one);
                 self.awaits_phase
             }
-            Observation::Heard { .. } => {
+            Observation::Heard { node, generation, .. } => {
+                if *generation == self.protocols.generations.generation {
+                    self.metrics.restarts.heard(at.time, *node);
+                }
                 self.checkers.heard(Witness { at: at.time, node: at.node, what: *observation });
                 let heard = EventKind::Heard as usize;
                 self.counts[heard] += 1;

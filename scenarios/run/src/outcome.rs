@@ -25,7 +25,12 @@ use crate::scenario::{Moment, ProtocolRole};
 use crate::topic::TopicFacts;
 use crate::units::names;
 
+mod recovery;
 mod thresholds;
+
+pub use recovery::{RecoveryFacts, RecoveryTime, RestartFacts, RestartReason};
+
+pub use crate::scenario::UnknownRecovery;
 
 /// From this share of the time on, in millionths, a task has much to do.
 pub const SATURATED: u64 = 500_000;
@@ -64,8 +69,13 @@ pub struct RunOutcome {
     pub submitted: Vec<SubmittedFacts>,
     /// The faults of the plan, in order.
     pub faults: Vec<FaultOutcome>,
-    /// Each failover, in order.
+    /// Each restart, in order.
+    pub restarts: Vec<RestartFacts>,
+    /// Each recovery, in order; empty unless the recovery time was measured.
     pub recoveries: Vec<RecoveryFacts>,
+    /// The time of the longest recovery.
+    #[serde(flatten)]
+    pub recovery_time: RecoveryTime,
     /// Checkpoints.
     pub checkpoints: CheckpointFacts,
     /// How much went through, and how fast.
@@ -137,8 +147,8 @@ pub struct SubmittedFacts {
     pub killed: Option<Instant>,
     /// Records that it has read.
     pub records: u64,
-    /// Number of its failovers.
-    pub failovers: usize,
+    /// Number of its restarts.
+    pub restarts: usize,
     /// The verdict on it, with its reason.
     pub verdict: String,
 }
@@ -347,53 +357,6 @@ pub struct FaultOutcome {
     pub files_damaged: u64,
 }
 
-/// One outage, from the fault that caused it until the job had caught up. The phases tile it: they
-/// do not overlap, and their sum is the length of the outage.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct RecoveryFacts {
-    /// The number of the fault that caused it; none if it cannot be told.
-    pub fault: Option<usize>,
-    /// The process that was suspected first.
-    pub suspected: Name,
-    /// Why it was.
-    #[serde(serialize_with = "suspicion")]
-    pub reason: Suspicion,
-    /// The generation that ended it.
-    pub generation: u32,
-    /// The checkpoint that it started from; none for a start from nothing.
-    pub checkpoint: Option<u32>,
-    /// When the fault took effect.
-    #[serde(rename = "began_ns", serialize_with = "instant")]
-    pub began: Instant,
-    /// Until somebody was suspected.
-    #[serde(rename = "detection_ns", serialize_with = "span")]
-    pub detection: Span,
-    /// Until the new generation was applied.
-    #[serde(rename = "decision_ns", serialize_with = "span")]
-    pub decision: Span,
-    /// Until the last task ran with restored state.
-    #[serde(rename = "restore_ns", serialize_with = "span")]
-    pub restore: Span,
-    /// Until the sources passed the offsets that they had at the fault.
-    #[serde(rename = "replay_ns", serialize_with = "span")]
-    pub replay: Span,
-    /// Until the lag was back at or below its calm 99th percentile, for a second at least.
-    #[serde(rename = "catch_up_ns", serialize_with = "span")]
-    pub catch_up: Span,
-    /// From the fault until the last output that was late; zero if all were on time.
-    #[serde(rename = "late_ns", serialize_with = "span")]
-    pub late: Span,
-    /// Whether another outage, or the end of the run, cut it short.
-    pub interrupted: bool,
-}
-
-impl RecoveryFacts {
-    /// The length of the outage.
-    pub fn total(&self) -> Span {
-        self.detection + self.decision + self.restore + self.replay + self.catch_up
-    }
-}
-
 /// Checkpoints of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct CheckpointFacts {
@@ -433,7 +396,7 @@ pub struct IntervalFact {
 
 /// Useful work of one component while faults strike: CPU time spent on inputs that are counted for
 /// the first time, of the CPU time available. Snapshots, work that a failure undid and had done
-/// again, and outages are what is missing, and waiting for input where that is scarce.
+/// again, and downtime are what is missing, and waiting for input where that is scarce.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct UsefulWork {
     /// The component that has the largest share.
@@ -648,9 +611,18 @@ impl RunOutcome {
     pub fn effective_faults(&self) -> usize {
         self.faults.iter().filter(|fault| fault.took_effect).count()
     }
-    /// How many outages ended with a restored checkpoint.
+    /// How many restarts restored a checkpoint.
     pub fn restored_checkpoints(&self) -> u64 {
-        self.recoveries.iter().filter(|recovery| recovery.checkpoint.is_some()).count() as u64
+        self.restarts.iter().filter(|restart| restart.checkpoint.is_some()).count() as u64
+    }
+    /// The restarts after a failure, without the planned ones.
+    pub fn failovers(&self) -> Vec<&RestartFacts> {
+        self.restarts.iter().filter(|restart| restart.reason.is_failure()).collect()
+    }
+    /// The recovery whose length is the recovery time, if that is known.
+    pub fn longest_recovery(&self) -> Option<&RecoveryFacts> {
+        let time = self.recovery_time.known()?;
+        self.recoveries.iter().find(|recovery| recovery.length() == time)
     }
     /// How many checkpoints were given up, for whatever reason.
     pub fn aborted_checkpoints(&self) -> u64 {
@@ -731,9 +703,6 @@ fn planned<S: Serializer>(fault: &PlannedFault, to: S) -> Result<S::Ok, S::Error
         what: String,
     }
     Planned { kind: fault.kind(), what: fault.action.words() }.serialize(to)
-}
-fn suspicion<S: Serializer>(reason: &Suspicion, to: S) -> Result<S::Ok, S::Error> {
-    to.serialize_str(suspicion_name(*reason))
 }
 fn aborted<S: Serializer>(by: &BTreeMap<AbortReason, u64>, to: S) -> Result<S::Ok, S::Error> {
     to.collect_map(by.iter().map(|(reason, times)| (abort_name(*reason), times)))

@@ -6,7 +6,8 @@
 //! what no process reports, `upstream` runs the scenario that publishes the input, if one does;
 //! `tables` shows the state of a topology, `submitted` has the topologies that join later,
 //! `services` starts again who has ended, `durable` gathers what a run leaves to others, `limits`
-//! ends one that runs away, `published` has the rows of its sinks.
+//! ends one that runs away, `published` has the rows of its sinks, `baseline` measures the recovery
+//! time.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
@@ -34,7 +35,7 @@ use crate::checkers::pending::Standstill;
 use crate::checkers::tables::patience;
 use crate::generate;
 use crate::input::{self, Loader};
-use crate::metrics::{Load, SAMPLE};
+use crate::metrics::{Load, Measuring, SAMPLE};
 use crate::observer::{Fired, RunObserver, TriggerContext};
 use crate::outcome::{FaultOutcome, InputFacts, RunOutcome, Unjudged, Verdict, Why};
 use crate::places::{Places, network};
@@ -47,6 +48,7 @@ use crate::topic::TopicFacts;
 use crate::topologies::Registry;
 use crate::units::Between;
 
+mod baseline;
 mod durable;
 mod effects;
 mod inspect;
@@ -111,6 +113,9 @@ pub struct Setup {
     /// Whether the run ends soon after the first violation instead of at its end. What is judged at
     /// the end is judged all the same, and other invariants may be found broken.
     pub hasty: bool,
+    /// Whether the recovery time is measured, which takes a second run without faults. A threshold
+    /// on it has the same effect. It changes nothing else.
+    pub recovery_time: bool,
     /// The savepoint that it starts from, if it is not the first run of its job.
     pub from: Option<Arc<Savepoint>>,
     /// Topologies that are submitted to the running cluster.
@@ -217,6 +222,7 @@ impl Setup {
             retain: false,
             occasions: false,
             hasty: false,
+            recovery_time: false,
             from,
             submitted: Vec::new(),
         })
@@ -290,6 +296,7 @@ pub struct Run {
     overload: Option<Why>,
     /// Whether it is over, as the driver saw it when it last had something to do.
     over: bool,
+    measuring: Measuring,
     /// The runs of submitted topologies.
     submitted: Vec<Submitted>,
     /// None for a submitted topology: the limits of the first one are those of the whole world.
@@ -297,8 +304,12 @@ pub struct Run {
 }
 
 impl Run {
-    /// A run at time zero.
-    pub fn new(mut setup: Setup) -> Run {
+    /// A run at time zero. If its recovery time is measured, the job runs without faults first.
+    pub fn new(setup: Setup) -> Run {
+        if setup.needs_recovery_time() { Run::measured(setup) } else { Run::start(setup) }
+    }
+
+    fn start(mut setup: Setup) -> Run {
         let limits = Limits::new(&setup);
         let mut submitted = std::mem::take(&mut setup.submitted);
         submitted.iter_mut().for_each(|submission| submission.setup.rows = setup.rows);
@@ -388,6 +399,7 @@ impl Run {
             hits: 0,
             load: Load::default(),
             overload: None,
+            measuring: Measuring::Off,
             // Nothing could be said of what it makes of a wrong input.
             over: setup.topic.as_ref().is_some_and(|topic| !topic.held),
             submitted: Vec::new(),
@@ -570,7 +582,7 @@ impl Run {
         let quiet = self.timed.is_empty() && self.later.is_empty();
         if let Some(complete) = self.complete_at {
             let aftermath = complete.max(self.healed) + self.aftermath();
-            return quiet && now >= aftermath && !self.world.watcher().metrics.outages.is_open()
+            return quiet && now >= aftermath && !self.world.watcher().metrics.restarts.is_open()
                 || now >= self.deadline();
         }
         // While it gets on, it is given more time, but not to work off what it cannot do.
@@ -723,6 +735,8 @@ impl Run {
         for (fault, state) in resolved.faults.iter_mut().zip(&self.faults) {
             fault.resolved.clone_from(&state.resolved);
         }
+        let restarts = self.restarts();
+        let (recoveries, recovery_time) = self.recoveries(&restarts);
         let mut outcome = RunOutcome {
             scenario: scenario.name.clone(),
             seed: plan.seed,
@@ -741,7 +755,9 @@ impl Run {
             topic: self.setup.topic.clone(),
             submitted: Vec::new(),
             faults: self.fault_outcomes(plan),
-            recoveries: observer.metrics.outages.all(now, |node| self.places.name(node)),
+            restarts,
+            recoveries,
+            recovery_time,
             checkpoints: observer.metrics.checkpoint_facts(),
             flow: observer.metrics.flow_facts(world.events()),
             resources: self.resources(),

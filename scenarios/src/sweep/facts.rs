@@ -2,15 +2,17 @@
 //!
 //! Everything is a whole number: the same run gives the same facts to the byte, on any machine.
 
+use std::ops::Range;
+
 use serde::{Deserialize, Serialize};
 use stormglass_engine::observation::AbortReason;
 use stormglass_sim::time::{Instant, Span};
 
 use super::grid::Unit;
 use super::work;
-use crate::outcome::{Quantiles, RecoveryFacts, RunOutcome};
+use crate::outcome::{Quantiles, RunOutcome, UnknownRecovery};
 use crate::scenario::Scenario;
-use crate::units::names;
+use crate::units::{Text, UnitError, names};
 
 #[cfg(test)]
 mod tests;
@@ -33,13 +35,17 @@ pub struct SweepFacts {
     /// fixed interval, or where the formula has nothing to say.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub model_ppm: Option<u64>,
-    /// The outages that ended by themselves: detection, decision, restore, replay, catch-up.
-    pub outages: Vec<[u64; 5]>,
-    /// Of each of them: from the fault until the last output that was late.
-    #[serde(default)]
-    pub late_for: Vec<u64>,
-    /// The others: cut short by the next failure or the end of the run.
-    pub interrupted: u64,
+    /// Number of restarts.
+    pub restarts: u64,
+    /// The number of restarts after a failure, and the sum of their downtimes.
+    pub downtime: (u64, u64),
+    /// The phases of the longest recovery, whose sum is the recovery time: detection, decision,
+    /// restore, replay, catch-up. None without faults, or if it is unknown or was not measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<[u64; 5]>,
+    /// Why the recovery time is unknown, if it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery_unknown: Option<UnknownRecovery>,
     /// Suspicions of workers, right or wrong.
     pub suspicions: u64,
     /// Those of workers that were alive, moving and reachable.
@@ -125,23 +131,21 @@ measures! {
     UsefulWork = "useful-work", "useful work" in Share,
     /// What is missing of useful work.
     Overhead = "overhead", "overhead" in Share,
-    /// From a fault until the job had caught up.
-    Outage = "outage", "recovery time" in Seconds,
-    /// From a fault until the last output that was late: zero if nobody noticed it.
-    Felt = "late-outputs", "time with late outputs" in Seconds,
-    /// Of an outage: until somebody was suspected.
+    /// From a fault until outputs are as timely as without faults: the longest recovery of a run.
+    RecoveryTime = "recovery-time", "recovery time" in Seconds,
+    /// Of that recovery: until a coordinator noticed the failure.
     Detection = "detection", "detection" in Seconds,
-    /// Of an outage: until the new generation was applied.
+    /// Of that recovery: until the new generation was applied.
     Decision = "decision", "decision" in Seconds,
-    /// Of an outage: until the last task ran with restored state.
+    /// Of that recovery: until the last task ran with restored state.
     Restore = "restore", "restore" in Seconds,
-    /// Of an outage: until the sources had come to where they were at the fault.
+    /// Of that recovery: until the records since the checkpoint were processed again.
     Replay = "replay", "replay" in Seconds,
-    /// Of an outage: until outputs were on time again.
+    /// Of that recovery: until outputs were on time again.
     CatchUp = "catch-up", "catch-up" in Seconds,
-    /// Of an outage: until the last task ran with restored state.
+    /// Of that recovery: until the last task ran with restored state.
     Down = "down", "downtime" in Seconds,
-    /// Of an outage: from there until outputs were on time again.
+    /// Of that recovery: from there until outputs were on time again.
     Arrears = "arrears", "replay and catch-up" in Seconds,
     /// From a worker's death to its suspicion, in the median of a run.
     Noticed = "noticed", "time to detect a failure" in Seconds,
@@ -196,9 +200,9 @@ impl SweepFacts {
         let RunOutcome { checkpoints, detection, flow, resources, .. } = outcome;
         let four = |of: &Quantiles| [of.count, nanos(of.p50), nanos(of.p95), nanos(of.max)];
         let latency = &flow.latency;
-        let whole = outcome.recoveries.iter().filter(|recovery| !recovery.interrupted);
-        let late_for = whole.clone().map(|recovery| nanos(recovery.late)).collect();
-        let outages: Vec<[u64; 5]> = whole.map(phases).collect();
+        let failures = outcome.failovers().into_iter();
+        let downtimes: Vec<u64> = failures.map(|restart| nanos(restart.downtime())).collect();
+        let phases = outcome.longest_recovery().map_or([0; 5], |of| of.phases().map(nanos));
         SweepFacts {
             verdict: outcome.verdict.name().to_string(),
             digest: outcome.digest.to_string(),
@@ -206,9 +210,10 @@ impl SweepFacts {
             faults: outcome.effective_faults() as u64,
             useful_ppm: outcome.useful_work.ppm,
             model_ppm: work::model(outcome, scenario),
-            interrupted: (outcome.recoveries.len() - outages.len()) as u64,
-            outages,
-            late_for,
+            restarts: outcome.restarts.len() as u64,
+            downtime: (downtimes.len() as u64, downtimes.iter().sum()),
+            recovery: outcome.recovery_time.known().map(|_| phases),
+            recovery_unknown: outcome.recovery_time.unknown(),
             suspicions: detection.suspicions,
             wrong_suspicions: detection.wrong,
             noticed: four(&detection.delay),
@@ -245,12 +250,33 @@ fn nanos(span: Span) -> u64 {
     span.as_nanos()
 }
 
-fn phases(recovery: &RecoveryFacts) -> [u64; 5] {
-    let RecoveryFacts { detection, decision, restore, replay, catch_up, .. } = recovery;
-    [detection, decision, restore, replay, catch_up].map(|phase| phase.as_nanos())
-}
-
 impl Measure {
+    /// Reads a name. `outage` and `late-outputs` are former names of `recovery-time`.
+    ///
+    /// # Errors
+    /// If no measure has that name.
+    pub fn named(name: &str) -> Result<Measure, UnitError> {
+        match name {
+            "outage" | "late-outputs" => Ok(Measure::RecoveryTime),
+            _ => Measure::parse(name),
+        }
+    }
+
+    /// The phases of a recovery that it adds up, if it is the recovery time or a part of it.
+    pub const fn phases(self) -> Option<Range<usize>> {
+        Some(match self {
+            Measure::RecoveryTime => 0..5,
+            Measure::Detection => 0..1,
+            Measure::Decision => 1..2,
+            Measure::Restore => 2..3,
+            Measure::Replay => 3..4,
+            Measure::CatchUp => 4..5,
+            Measure::Down => 0..3,
+            Measure::Arrears => 3..5,
+            _ => return None,
+        })
+    }
+
     /// Whether runs are told by their mean: counts and shares of what is rare, of which half the
     /// runs have none.
     pub const fn is_averaged(self) -> bool {
@@ -274,29 +300,26 @@ impl Measure {
         }
     }
 
-    /// The samples that a run gives: one for each outage where it is about outages, otherwise one;
-    /// none where there was nothing to be measured.
+    /// The sample that a run gives; none where there was nothing to be measured.
     pub fn samples(self, facts: &SweepFacts) -> Vec<f64> {
         let seconds = |ns: u64| ns as f64 / 1e9;
-        let sum = |phases: &[u64]| seconds(phases.iter().sum());
-        let phase = |at: usize| facts.outages.iter().map(|outage| seconds(outage[at])).collect();
         let hours = seconds(facts.ended_ns) / 3_600.0;
         let if_any = |any: u64, value: f64| if any > 0 { vec![value] } else { Vec::new() };
         let share = |part: u64, whole: u64| if_any(whole, part as f64 / whole as f64);
         match self {
             Measure::UsefulWork => vec![facts.useful_ppm as f64 / 1e6],
             Measure::Overhead => vec![1.0 - facts.useful_ppm as f64 / 1e6],
-            Measure::Outage => {
-                facts.outages.iter().map(|outage| seconds(outage.iter().sum())).collect()
+            Measure::RecoveryTime
+            | Measure::Detection
+            | Measure::Decision
+            | Measure::Restore
+            | Measure::Replay
+            | Measure::CatchUp
+            | Measure::Down
+            | Measure::Arrears => {
+                let both = facts.recovery.zip(self.phases());
+                both.map(|(all, those)| seconds(all[those].iter().sum())).into_iter().collect()
             }
-            Measure::Felt => facts.late_for.iter().copied().map(seconds).collect(),
-            Measure::Detection => phase(0),
-            Measure::Decision => phase(1),
-            Measure::Restore => phase(2),
-            Measure::Replay => phase(3),
-            Measure::CatchUp => phase(4),
-            Measure::Down => facts.outages.iter().map(|outage| sum(&outage[..3])).collect(),
-            Measure::Arrears => facts.outages.iter().map(|outage| sum(&outage[3..])).collect(),
             Measure::InFlight => {
                 if_any(facts.triggered, facts.in_flight_bytes as f64 / facts.triggered as f64)
             }

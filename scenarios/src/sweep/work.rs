@@ -159,19 +159,13 @@ fn gap(assumptions: Assumptions, interval: f64, facts: &[&SweepFacts]) -> Gap {
     let over_runs =
         |of: fn(&SweepFacts) -> f64| mean(&facts.iter().map(|f| of(f)).collect::<Vec<_>>()).0;
     let checkpoint = over_runs(|facts| facts.checkpoint[1] as f64 / 1e9);
-    let outages: Vec<f64> = facts
-        .iter()
-        .flat_map(|facts| &facts.outages)
-        .map(|outage| outage[..3].iter().sum::<u64>() as f64 / 1e9)
-        .collect();
+    let failures: u64 = facts.iter().map(|facts| facts.downtime.0).sum();
+    let down: f64 = facts.iter().map(|facts| facts.downtime.1 as f64 / 1e9).sum();
     // A failure a mean time between failures, each of which costs so much more; and as much of
     // that time is useful as of any other.
     let share = (interval - cost).max(0.0) / interval;
     let cycle = mtbf + restart;
-    let outage = match outages.is_empty() {
-        true => 0.0,
-        false => (mean(&outages).0 - restart).max(0.0),
-    };
+    let outage = (down / failures.max(1) as f64 - restart).max(0.0);
     Gap {
         under_way: (checkpoint - cost).max(0.0) * share / cycle,
         outage: outage * assumptions.useful_work(interval) / cycle,

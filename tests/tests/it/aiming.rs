@@ -158,7 +158,7 @@ fn the_worker_that_holds_the_last_barrier() {
     assert_eq!(missing.len(), 1, "the barrier has passed all others");
     assert_eq!(struck.name(struck.worker(missing[0])), struck.fault().target.0);
     assert!(struck.fault().took_effect);
-    assert_eq!(struck.outcome.restored_checkpoints(), 1);
+    assert!(matches!(struck.outcome.failovers()[..], [only] if only.checkpoint.is_some()));
     struck.assert_repeats();
 }
 

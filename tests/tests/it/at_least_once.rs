@@ -23,7 +23,7 @@ fn crashes_show_duplicates_and_never_a_loss() {
     for seed in 0..8 {
         let outcome = setup(&scenario, seed).run();
         assert_holds(&outcome);
-        assert!(outcome.effective_faults() > 0 && !outcome.recoveries.is_empty());
+        assert!(outcome.effective_faults() > 0 && !outcome.restarts.is_empty());
         twice += u32::from(outcome.duplicates.updates > 0 && outcome.duplicates.outputs > 0);
     }
     assert!(twice >= 2, "{twice} of 8 seeds showed what the mode cannot keep");

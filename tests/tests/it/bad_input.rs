@@ -51,7 +51,7 @@ fn rows_that_are_none_become_dead_letters_through_all_faults() {
     assert_eq!(dead, 571);
     assert_eq!(outcome.published["dead-letters"], dead, "each is counted once, replayed or not");
     assert_eq!(outcome.published["publish"], 2 * (4_000 - dead));
-    assert!(!outcome.recoveries.is_empty() && outcome.flow.replayed > 0);
+    assert!(!outcome.restarts.is_empty() && outcome.flow.replayed > 0);
 }
 
 #[test]

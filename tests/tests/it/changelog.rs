@@ -21,9 +21,11 @@ fn late(settings: &[&str]) -> Span {
         "cluster.heartbeat-timeout=3s",
     ];
     let scenario = scenario("word-count", &[&common, settings].concat());
-    let outcome = setup(&scenario, 1).run();
+    let mut setup = setup(&scenario, 1);
+    setup.recovery_time = true;
+    let outcome = setup.run();
     assert_holds(&outcome);
-    outcome.recoveries.iter().map(|recovery| recovery.late).max().expect("a worker was lost")
+    outcome.recovery_time.known().expect("a worker was lost")
 }
 
 #[test]

@@ -9,7 +9,7 @@ use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::scenario::{FaultSpec, Scenario};
 use stormglass_scenarios::topologies::Registry;
 use stormglass_scenarios::{bugs, catalog};
-use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::time::Instant;
 use stormglass_tests::runs::{assert_holds, scenario, setup, short};
 
 const NAMES: [&str; 3] = ["flight-delays", "word-count", "reference"];
@@ -18,7 +18,7 @@ const NAMES: [&str; 3] = ["flight-delays", "word-count", "reference"];
 fn assert_sound(outcome: &RunOutcome) {
     assert_holds(outcome);
     assert!(outcome.effective_faults() * 2 > outcome.faults.len(), "{:#?}", outcome.faults);
-    assert!(!outcome.recoveries.is_empty(), "seed {} recovered from nothing", outcome.seed);
+    assert!(!outcome.restarts.is_empty(), "seed {} recovered from nothing", outcome.seed);
     assert!(outcome.checkpoints.completed > 0);
     let flow = &outcome.flow;
     assert_eq!(flow.read - flow.replayed, outcome.input.records, "each record was read");
@@ -27,18 +27,9 @@ fn assert_sound(outcome: &RunOutcome) {
 
 fn assert_phases_tile(outcome: &RunOutcome) {
     let mut free = Instant::ZERO;
-    for recovery in &outcome.recoveries {
-        assert!(recovery.began >= free, "outages overlap: {:#?}", outcome.recoveries);
-        let phases = [
-            recovery.detection,
-            recovery.decision,
-            recovery.restore,
-            recovery.replay,
-            recovery.catch_up,
-        ];
-        let sum = phases.into_iter().fold(Span::ZERO, |sum, phase| sum + phase);
-        assert_eq!(sum, recovery.total());
-        free = recovery.began + sum;
+    for restart in &outcome.restarts {
+        assert!(restart.began >= free, "restarts overlap: {:#?}", outcome.restarts);
+        free = restart.end();
         assert!(free <= outcome.ended);
     }
 }
@@ -77,7 +68,7 @@ fn a_calm_run_publishes_what_the_input_calls_for() {
         calm.faults.clear();
         let outcome = setup(&calm.into(), 0).run();
         assert_holds(&outcome);
-        assert_eq!(outcome.recoveries, []);
+        assert_eq!(outcome.restarts, []);
         assert_eq!(outcome.flow.replayed, 0);
         assert_eq!(outcome.published["publish"], outputs * outcome.input.records);
     }
@@ -325,9 +316,12 @@ mod own {
         let outcome = run_picky(|| picky(false, 1_500));
         assert_holds(&outcome);
         assert_eq!(outcome.published["publish"], 4_000);
-        assert!(!outcome.recoveries.is_empty());
-        let first = &outcome.recoveries[0];
-        assert!(first.suspected.0.starts_with("worker-"), "{first:#?}");
+        assert!(!outcome.restarts.is_empty());
+        let first = &outcome.restarts[0];
+        assert!(
+            matches!(first.reason, stormglass_scenarios::outcome::RestartReason::Suspected(..)),
+            "{first:#?}"
+        );
         assert_phases_tile(&outcome);
     }
 

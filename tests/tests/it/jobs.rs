@@ -20,7 +20,7 @@ fn an_inactive_topology_reads_nothing_and_continues_later() {
     let setup = setup(&scenario("reference", INACTIVE), 1);
     let outcome = setup.clone().run();
     assert_holds(&outcome);
-    assert_eq!((outcome.published["publish"], outcome.recoveries.len()), (12_000, 1));
+    assert_eq!((outcome.published["publish"], outcome.failovers().len()), (12_000, 1));
     assert!(outcome.flow.max_lag > 5_000, "it has read all the time: {}", outcome.flow.max_lag);
 
     let outcome = Setup { bugs: vec![PlantedBug::DeactivationForgotten], ..setup }.run();
@@ -46,7 +46,7 @@ fn submitted_topologies_keep_their_guarantees_on_shared_machines() {
     let [views, killed] = &outcome.submitted[..] else { panic!("{:?}", outcome.submitted) };
     assert_eq!((views.records, views.killed), (10_000, None));
     assert!(killed.killed.is_some() && killed.records < 30_000, "{killed:?}");
-    assert!(views.failovers > 0, "a machine that they share has failed");
+    assert!(views.restarts > 0, "a machine that they share has failed");
 
     let outcome = Setup { bugs: vec![PlantedBug::OtherWorkersKilled], ..setup }.run();
     assert_eq!(outcome.violations()[0].invariant(), Invariant::Progress);

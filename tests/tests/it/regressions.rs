@@ -187,7 +187,7 @@ fn an_executor_that_has_much_to_do_does_not_stand_still() {
     let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 1).expect("a run");
     let outcome = setup.run();
     assert_eq!(outcome.verdict, Verdict::Holds);
-    assert_eq!((outcome.recoveries.len(), outcome.detection.suspicions), (1, 1));
+    assert_eq!((outcome.failovers().len(), outcome.detection.suspicions), (1, 1));
 }
 
 /// While the broker was cut off, sources counted as idle and held no time back. Windows that were

@@ -27,7 +27,7 @@ fn lost(window: &str) -> u32 {
     for seed in 0..4 {
         let outcome = setup(&scenario, seed).run();
         assert_holds(&outcome);
-        assert!(!outcome.recoveries.is_empty() && outcome.published["publish"] >= 8_000);
+        assert!(!outcome.restarts.is_empty() && outcome.published["publish"] >= 8_000);
         lost += u32::from(outcome.duplicates.lost > 0);
     }
     lost

@@ -59,8 +59,8 @@ fn detection_begins_with_the_death() {
          crash-loop = { who = \"worker\", after = \"10s\", times = 1 }",
     );
     assert_holds(&outcome);
-    let [recovery] = &outcome.recoveries[..] else { panic!("{:#?}", outcome.recoveries) };
-    assert!(recovery.detection < Span::millis(10), "{recovery:#?}");
+    let [restart] = &outcome.restarts[..] else { panic!("{:#?}", outcome.restarts) };
+    assert!(restart.detection < Span::millis(10), "{restart:#?}");
 }
 
 #[test]
@@ -170,7 +170,7 @@ fn a_new_leader_between_two_checkpoints_costs_nothing() {
          crash = { who = \"leader\", down = \"1s\" }",
     );
     assert_holds(&outcome);
-    assert!(outcome.recoveries.is_empty(), "{:#?}", outcome.recoveries);
+    assert!(outcome.restarts.is_empty(), "{:#?}", outcome.restarts);
 }
 
 /// Workers are busy with seconds of work each time when their tasks move.

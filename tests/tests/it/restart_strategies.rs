@@ -60,9 +60,9 @@ fn a_job_waits_before_it_restarts() {
          crash = { who = \"worker\" }");
     assert_holds(&outcome);
     assert_eq!(delays(&outcome), [Some(Span::secs(7))]);
-    let [recovery] = &outcome.recoveries[..] else { panic!("{:#?}", outcome.recoveries) };
-    assert!(recovery.decision >= Span::secs(7), "{recovery:#?}");
-    assert!(recovery.decision < Span::millis(7_100), "{recovery:#?}");
+    let [restart] = &outcome.restarts[..] else { panic!("{:#?}", outcome.restarts) };
+    assert!(restart.decision >= Span::secs(7), "{restart:#?}");
+    assert!(restart.decision < Span::millis(7_100), "{restart:#?}");
 }
 
 #[test]

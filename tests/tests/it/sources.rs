@@ -133,8 +133,8 @@ fn without_a_broker_nobody_waits_for_one() {
     "#;
     let outcome = setup(&Arc::new(Scenario::parse(text, "").unwrap()), 3).run();
     assert_holds(&outcome);
-    let [recovery] = &outcome.recoveries[..] else { panic!("{:?}", outcome.recoveries) };
-    assert!(recovery.restore < Span::secs(5), "{recovery:?}");
+    let [restart] = outcome.failovers()[..] else { panic!("{:?}", outcome.restarts) };
+    assert!(restart.restore < Span::secs(5), "{restart:?}");
 }
 
 /// Files are read where the task runs now; a file that a store cannot give is another one's.
@@ -164,7 +164,7 @@ fn records_lie_in_files() {
             let outcome = outcome(medium, seed);
             assert_holds(&outcome);
             assert_eq!(outcome.flow.records, 20_500);
-            assert_eq!(outcome.recoveries.len(), 1, "{medium} {seed}: {:?}", outcome.recoveries);
+            assert_eq!(outcome.restarts.len(), 1, "{medium} {seed}: {:?}", outcome.restarts);
         }
     }
     // A file is whole when its last record has arrived: half a file later, in the mean.

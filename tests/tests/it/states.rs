@@ -30,7 +30,7 @@ fn every_kind_of_state_survives_crashes() {
         assert_holds(&outcome);
         assert!(outcome.published["publish"] > 200, "{:?}", outcome.published);
         assert!(outcome.checkpoints.last_bytes > 1_000);
-        restored += outcome.recoveries.len();
+        restored += outcome.restarts.len();
     }
     assert!(restored >= 16, "{restored} restores");
 }
@@ -138,7 +138,7 @@ fn the_changes_of_a_tuple_take_effect_together_or_not_at_all() {
         let outcome = Setup::new(&scenario, &registry, &catalog::file, seed).unwrap().run();
         assert_holds(&outcome);
         assert_eq!(outcome.published["publish"], 6_000);
-        restores += outcome.recoveries.len();
+        restores += outcome.restarts.len();
     }
     assert!(restores >= 5, "{restores} restores");
 }

@@ -89,7 +89,7 @@ const RULES: &[Rule] = &[
             )],
             &[(
                 "scenarios/run/src/outcome.rs",
-                "pub struct RecoveryFacts {\n    why: Option<String>,\n}",
+                "pub struct FaultOutcome {\n    why: Option<String>,\n}",
             )],
         ],
     },
@@ -340,15 +340,16 @@ fn declared(source: &Source) -> BTreeSet<String> {
 }
 
 /// Files in which no type has a field of plain text.
-const TYPED: [&str; 5] = [
+const TYPED: [&str; 6] = [
     "scenarios/format/src/budget/proof.rs",
     "scenarios/run/src/checkers/finding.rs",
     "scenarios/run/src/checkers/finding/raft.rs",
     "scenarios/run/src/checkers/pending.rs",
+    "scenarios/run/src/outcome/recovery.rs",
     "scenarios/src/regression.rs",
 ];
 /// Types of an outcome that have none, beside those that a macro defines.
-const TYPED_OUTCOMES: [&str; 4] = ["FaultOutcome", "RecoveryFacts", "Unjudged", "Verdict"];
+const TYPED_OUTCOMES: [&str; 3] = ["FaultOutcome", "Unjudged", "Verdict"];
 
 fn typed(tree: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();

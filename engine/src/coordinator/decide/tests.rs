@@ -17,6 +17,7 @@ const SETTINGS: ControlSettings = ControlSettings {
     worker_start_timeout: Span::secs(10),
     deploy_timeout: Span::secs(30),
     replacement: ReplacementSettings {
+        tasks_stay: false,
         spares: 0,
         failed_calls: 0,
         deploy: Span::ZERO,

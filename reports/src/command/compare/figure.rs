@@ -10,10 +10,8 @@ use crate::plot::{Axis, Layer, Look, Panel, Plot, quantity};
 use crate::words::{count, plural};
 
 /// Aspects that the title is about, and what it says of the least.
-const MATTERS: [(&str, &str); 2] = [
-    ("recovery-time-p50", "the job is back to normal soonest"),
-    ("latency-p50", "latency is lowest"),
-];
+const MATTERS: [(&str, &str); 2] =
+    [("recovery-time", "the job is back to normal soonest"), ("latency-p50", "latency is lowest")];
 
 /// Fewer pairs have no confidence interval.
 pub(super) const FEWEST: u64 = 6;
@@ -38,10 +36,7 @@ pub(super) fn plot(results: &Results) -> Plot {
         legend: legend
             .map(|(at, (label, guarantee))| (Look::of(at), format!("{label} ({guarantee})")))
             .collect(),
-        panels: (ASPECTS.iter())
-            .filter(|aspect| aspect.name != "recovery-time-p90")
-            .map(|aspect| panel(results, aspect))
-            .collect(),
+        panels: ASPECTS.iter().map(|aspect| panel(results, aspect)).collect(),
         columns: 3,
         notes: vec![format!(
             "Scenario {}{settings}. Seeds {}..{}. Stormglass {}. {}",
@@ -95,7 +90,7 @@ pub(super) fn title(results: &Results) -> String {
         let aspect = ASPECTS.iter().find(|aspect| aspect.name == *name)?;
         let best = (0..results.verdicts.len()).find(|one| leads(results, aspect, *one))?;
         let value = results.summary(aspect, best).p50;
-        if value == 0.0 {
+        if value == 0.0 && aspect.measure.phases().is_some() {
             return Some((called(best), "faults delay no output".to_string()));
         }
         let value = quantity(value, aspect.measure.unit());

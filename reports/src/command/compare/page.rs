@@ -7,6 +7,7 @@ use super::figure;
 use super::results::{Example, Results, Verdicts};
 use crate::page::{Align, Style, Table, Terminal, columns, labelled, wrap};
 use crate::plot::quantity;
+use crate::text::recovery::unknown_in;
 use crate::words::{count, plural};
 
 /// Columns of the labels below the table.
@@ -94,7 +95,12 @@ fn table(results: &Results, heads: &[String], terminal: Terminal) -> String {
         let unit = aspect.measure.unit();
         let values = (0..results.verdicts.len()).map(|variant| {
             let summary = results.summary(aspect, variant);
-            if summary.samples > 0 { quantity(summary.p50, unit) } else { "-".to_string() }
+            let unknown = results.runs.points[variant].unknown_recoveries();
+            match (summary.samples, unknown.and(aspect.measure.phases())) {
+                (0, Some(_)) => "unknown".to_string(),
+                (0, None) => "-".to_string(),
+                _ => quantity(summary.p50, unit),
+            }
         });
         let mut cells = vec![aspect.label.to_string()];
         cells.extend(values);
@@ -139,6 +145,9 @@ fn notes(results: &Results) -> Vec<(&'static str, String)> {
         }
         if let Some(Example { seed, why, .. }) = &of.first_not_judged {
             notes.push(("not judged", format!("{label}, first with seed {seed}: {why}")));
+        }
+        if let Some(unknown) = results.runs.points[variant].unknown_recoveries() {
+            notes.push(("unknown", format!("{label}: {}", unknown_in(unknown, of.runs))));
         }
         if !of.same_faults {
             let text = format!(

@@ -56,6 +56,9 @@ pub(super) struct Verdicts {
     pub(super) faults: u64,
     /// Those that took effect.
     pub(super) effective_faults: u64,
+    /// Runs whose recovery time is unknown, by reason.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) recovery_time_unknown: BTreeMap<&'static str, u64>,
     /// Whether it gets the faults of the first variant.
     pub(super) same_faults: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -92,6 +95,7 @@ impl Results {
             not_judged: 0,
             faults: 0,
             effective_faults: 0,
+            recovery_time_unknown: BTreeMap::new(),
             same_faults: variant.shares_faults,
             first_broken: None,
             first_not_judged: None,
@@ -129,6 +133,9 @@ impl Results {
         of.runs += 1;
         of.faults += outcome.faults.len() as u64;
         of.effective_faults += outcome.effective_faults() as u64;
+        if let Some(why) = outcome.recovery_time.unknown() {
+            *of.recovery_time_unknown.entry(why.name()).or_default() += 1;
+        }
         let names = Names { places: Places::new(scenario), topology };
         let example = |why, replay| Some(Example { seed: outcome.seed.to_string(), why, replay });
         match &outcome.verdict {

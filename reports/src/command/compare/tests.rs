@@ -88,7 +88,7 @@ fn the_same_comparison_gives_the_same_bytes() {
     let (one, three) = (results("--jobs=1"), results("--jobs=3"));
     assert_eq!((one.json(), one.csv()), (three.json(), three.csv()));
     assert_eq!(svg(&figure::plot(&one)), svg(&figure::plot(&three)));
-    assert_eq!(one.csv().lines().count(), 1 + 2 * 10);
+    assert_eq!(one.csv().lines().count(), 1 + 2 * 9);
     let words = "word-count --recovery checkpoints,stateful-bolts --set input.words.count=1000";
     assert!(one.command.ends_with(&format!("compare {words} --seeds 0..3")), "{}", one.command);
 }

@@ -104,7 +104,7 @@ fn against(
         let tree = scenario.write();
         let value = |key: &&str| match tree.find(key) {
             Some(value) => value.as_text().map_or_else(|| value.to_string(), str::to_string),
-            None => "none".to_string(),
+            None => "(default)".to_string(),
         };
         let settings = keys.iter().map(|key| format!("{key}={}", value(key)));
         settings.collect::<Vec<_>>().join(" + ")

@@ -107,11 +107,11 @@ pub(super) fn files(manifest: &Manifest, scenario: &Scenario, swept: &Swept) -> 
 }
 
 /// The measures in the table of a figure.
-fn measures(drawing: &Drawing) -> Vec<Measure> {
+pub(super) fn measures(drawing: &Drawing) -> Vec<Measure> {
     match drawing {
-        Drawing::Work => vec![Measure::UsefulWork, Measure::CheckpointDuration, Measure::Outage],
+        Drawing::Work => vec![Measure::UsefulWork, Measure::CheckpointDuration],
         Drawing::Phases => vec![
-            Measure::Outage,
+            Measure::RecoveryTime,
             Measure::Detection,
             Measure::Decision,
             Measure::Restore,
@@ -137,7 +137,7 @@ fn notes(manifest: &Manifest, scenario: &Scenario, swept: &Swept) -> Vec<String>
         let labels: Vec<&str> = axis.points.iter().map(|point| point.label.as_str()).collect();
         format!("{}: {}", axis.name, labels.join(", "))
     });
-    vec![
+    let mut notes = vec![
         format!(
             "Scenario {}{set}. Seeds {}: {} runs, {held}. {}.",
             manifest.scenario.name,
@@ -146,7 +146,16 @@ fn notes(manifest: &Manifest, scenario: &Scenario, swept: &Swept) -> Vec<String>
             manifest.program
         ),
         format!("{}. {}", varied.collect::<Vec<_>>().join("; "), figure::calibration(scenario)),
-    ]
+    ];
+    notes.extend(unknown(swept));
+    notes
+}
+
+/// A sentence about the runs whose recovery time is unknown, if there are any.
+fn unknown(swept: &Swept) -> Option<String> {
+    let each = swept.points.iter().filter_map(|point| point.unknown_recoveries());
+    let all = each.reduce(|(runs, first), (more, _)| (runs + more, first))?;
+    Some(format!("The {}.", crate::text::recovery::unknown_in(all, swept.runs())))
 }
 
 /// `figure.json`.
@@ -222,6 +231,7 @@ fn text(
     if failed > 0 {
         out += &format!("\n{}\n", words::plural(failed as u64, "run") + " did not hold");
     }
+    out.extend(unknown(swept).map(|sentence| format!("\n{sentence}\n")));
     out += &format!(
         "\n{} runs; figure.svg, figure.png, index.html, points.csv, runs.csv and figure.json are \
          in {}\n",
@@ -245,6 +255,7 @@ fn table(swept: &Swept, measures: &[Measure]) -> String {
         let values = measures.iter().map(|measure| {
             let summary = point.summary(*measure);
             match summary.samples {
+                0 if point.unknown_recoveries().and(measure.phases()).is_some() => "unknown".into(),
                 0 => "-".to_string(),
                 _ => quantity(summary.p50, measure.unit()),
             }

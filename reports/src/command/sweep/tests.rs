@@ -29,7 +29,7 @@ const TINY: [&str; 7] = [
 fn the_command_asks_for_the_same_again() {
     assert_eq!(
         manifest(&TINY).command,
-        "stormglass sweep interval --vary checkpoint.interval=5s,10s --measure outage \
+        "stormglass sweep interval --vary checkpoint.interval=5s,10s --measure recovery-time \
          --set input.words.count=400 --seeds 0..2"
     );
     assert_eq!(

@@ -1,9 +1,9 @@
 use super::*;
 
-fn outages(x: f64, phases: [f64; 5]) -> Outages {
+fn recoveries(x: f64, phases: [f64; 5]) -> Recoveries {
     let whole = phases.iter().sum();
     let whole = Summary { samples: 9, mean: whole, p50: whole, ..Summary::default() };
-    Outages { x, phases, whole }
+    Recoveries { x, phases, whole }
 }
 fn axis() -> GridAxis {
     let mut axis = GridAxis::parse("checkpoint.interval=1s,10s").unwrap();
@@ -12,11 +12,11 @@ fn axis() -> GridAxis {
 }
 
 #[test]
-fn the_title_says_how_outages_grow_and_what_they_are_made_of() {
+fn the_title_says_how_recoveries_grow_and_what_they_are_made_of() {
     let [short, middle, long] = [
-        outages(1.0, [5.0, 0.1, 0.5, 1.0, 1.0]),
-        outages(5.0, [5.0, 0.1, 0.5, 3.0, 3.0]),
-        outages(10.0, [5.0, 0.1, 0.5, 7.0, 8.0]),
+        recoveries(1.0, [5.0, 0.1, 0.5, 1.0, 1.0]),
+        recoveries(5.0, [5.0, 0.1, 0.5, 3.0, 3.0]),
+        recoveries(10.0, [5.0, 0.1, 0.5, 7.0, 8.0]),
     ];
     assert_eq!(
         title(&axis(), &[short, middle, long]),
@@ -29,16 +29,19 @@ fn the_title_says_how_outages_grow_and_what_they_are_made_of() {
          it is replay and catch-up"
     );
     assert_eq!(
-        title(&axis(), &[short, outages(10.0, [5.0, 0.1, 0.5, 1.2, 1.0])]),
+        title(&axis(), &[short, recoveries(10.0, [5.0, 0.1, 0.5, 1.2, 1.0])]),
         "Recovery time is 7.8 s at any interval; the longest phase is detection"
     );
     assert_eq!(
         title(
             &axis(),
-            &[outages(1.0, [0.1, 0.1, 9.0, 1.0, 1.0]), outages(10.0, [0.1, 0.1, 3.0, 1.0, 1.0])]
+            &[
+                recoveries(1.0, [0.1, 0.1, 9.0, 1.0, 1.0]),
+                recoveries(10.0, [0.1, 0.1, 3.0, 1.0, 1.0])
+            ]
         ),
         "Recovery time falls from 11.2 s to 5.2 s as the interval grows from 1 s to 10 s; the \
          longest phase is restore"
     );
-    assert_eq!(title(&axis(), &[]), "No recovery was completed");
+    assert_eq!(title(&axis(), &[]), "No run has a known recovery time");
 }

@@ -20,7 +20,7 @@ fn axis() -> GridAxis {
 fn one_line_is_told_by_its_ends() {
     let says = |low: f64, high: f64| {
         let only = vec![series("", &[(1.0, low), (10.0, high)])];
-        title(None, &axis(), &[shown(Measure::Outage, only)])
+        title(None, &axis(), &[shown(Measure::RecoveryTime, only)])
     };
     assert_eq!(
         says(2.0, 9.5),
@@ -38,7 +38,7 @@ fn several_lines_are_told_where_they_differ_most() {
     let says = |a: f64, b: f64| {
         let both =
             vec![series("file", &[(1.0, 1.0), (10.0, a)]), series("log", &[(1.0, 1.0), (10.0, b)])];
-        title(None, &axis(), &[shown(Measure::Outage, both)])
+        title(None, &axis(), &[shown(Measure::RecoveryTime, both)])
     };
     assert_eq!(says(4.0, 8.0), "Recovery time at 10 s: 4 s for file, 8 s for log");
     assert_eq!(says(8.0, 4.0), "Recovery time at 10 s: 4 s for log, 8 s for file");
@@ -50,7 +50,7 @@ fn several_lines_are_told_where_they_differ_most() {
     let inside = [("file", [1.0, 9.0, 1.0]), ("log", [1.0, 2.0, 1.0])];
     let inside = inside.map(|(label, y)| series(label, &[(1.0, y[0]), (5.0, y[1]), (10.0, y[2])]));
     assert_eq!(
-        title(None, &axis(), &[shown(Measure::Outage, inside.to_vec())]),
+        title(None, &axis(), &[shown(Measure::RecoveryTime, inside.to_vec())]),
         "Recovery time at 5 s: 2 s for log, 9 s for file"
     );
 }
@@ -81,7 +81,7 @@ fn windows_wait_for_as_long_as_the_slowest_line_needs() {
 fn nothing_is_told_as_nothing() {
     assert_eq!(title(None, &axis(), &[]), "No data");
     let empty = vec![series("", &[])];
-    let says = title(None, &axis(), &[shown(Measure::Outage, empty)]);
+    let says = title(None, &axis(), &[shown(Measure::RecoveryTime, empty)]);
     assert_eq!(says, "No run measured the recovery time");
 }
 

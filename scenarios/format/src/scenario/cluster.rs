@@ -77,6 +77,9 @@ settings! {
         pub heartbeat_failures: u16 = 0,
         /// How tasks are placed on workers.
         pub scheduler: Scheduler = Scheduler::Even,
+        /// Whether the job restarts to spread its tasks when lost workers return, as with Storm and
+        /// with Flink's adaptive scheduler. Flink's default scheduler leaves them where they are.
+        pub spread_tasks: bool = true,
         /// A supervisor restarts a dead worker after this time.
         pub restart_delay: Span = Span::secs(1),
         /// Maximum time for a worker process to start.
@@ -232,6 +235,7 @@ impl ClusterSettings {
                 heartbeat_interval: Span::secs(10),
                 heartbeat_timeout: Span::secs(50),
                 heartbeat_failures: 2,
+                spread_tasks: false,
                 restart_delay: Span::millis(3_700),
                 worker_start_timeout: Span::secs(300),
                 deploy_timeout: Span::secs(300),

@@ -23,7 +23,7 @@ names! {
     CheckpointP99 = "checkpoint-duration.p99",
     /// The greatest duration of a checkpoint.
     CheckpointMax = "checkpoint-duration.max",
-    /// The longest recovery, from the fault until outputs are on time again.
+    /// The longest recovery, from the fault until outputs are as timely as without faults.
     RecoveryTimeMax = "recovery-time.max",
     /// The greatest number of records that have arrived and are not read.
     LagMax = "lag.max",
@@ -42,6 +42,21 @@ names! {
     Greater = ">",
     /// At least the limit.
     AtLeast = ">=",
+}
+
+names! {
+    /// Why a recovery time cannot be measured. It then misses every threshold.
+    UnknownRecovery, "a reason", "reasons":
+    /// The run ended before the job had recovered.
+    NotRecovered = "not-recovered",
+    /// The job was stopped or killed before it had recovered.
+    JobEnded = "job-ended",
+    /// Without faults, the job does not keep up with its input or does not finish.
+    BaselineUnfinished = "baseline-unfinished",
+    /// Without faults, the job fails and restarts, too.
+    BaselineRestarts = "baseline-restarts",
+    /// Without faults, the job publishes nothing.
+    BaselineSilent = "baseline-silent",
 }
 
 /// The value of a metric. Values of one metric have the same variant.

@@ -17,7 +17,7 @@ use stormglass_sim::time::{Instant, Span};
 use super::pending::Standstill;
 use crate::places::Places;
 use crate::rows::RowDifference;
-use crate::scenario::{Amount, Metric, Role, Threshold};
+use crate::scenario::{Amount, Metric, Role, Threshold, UnknownRecovery};
 
 pub use crate::budget::Name;
 pub use stormglass_engine::observation::fact::{Fact, IsFact};
@@ -629,6 +629,8 @@ findings! {
     [Threshold]
     /// A metric misses its threshold.
     ThresholdMissed { threshold: Threshold, found: Amount } = "threshold-missed",
+    /// The recovery time has a threshold, and cannot be measured.
+    ThresholdUnknown { threshold: Threshold, why: UnknownRecovery } = "threshold-unknown",
 
     [_]
     /// A replica of the metadata broke an invariant of Raft.

@@ -17,6 +17,8 @@ use super::finding::{ClusterFinding, Invariant, Subject};
 pub(crate) struct Restarts {
     /// Whether load may be a reason.
     by_load: bool,
+    /// Whether tasks may spread over workers that have returned.
+    may_spread: bool,
     /// When operators ask for something else, latest first. Each request is good for one restart.
     requests: Vec<Instant>,
     /// Whether there is a reason.
@@ -32,7 +34,8 @@ impl Checker for Restarts {
         let mut requests = run.requests.clone();
         requests.sort_by(|a, b| b.cmp(a));
         let by_load = run.scenario.cluster.scheduler == Scheduler::Load;
-        Restarts { by_load, requests, justified: true, workers: 0 }
+        let may_spread = run.scenario.cluster.spread_tasks;
+        Restarts { by_load, may_spread, requests, justified: true, workers: 0 }
     }
 
     fn observed(&mut self, seen: &mut Seen<'_>) {
@@ -42,7 +45,7 @@ impl Checker for Restarts {
             | Observation::CheckpointUnreadable { .. }
             | Observation::Leads { .. } => self.justified = true,
             Observation::Granted { generation, workers, .. } => {
-                let spreads = workers > self.workers;
+                let spreads = self.may_spread && workers > self.workers;
                 if !self.justified && !spreads && !self.by_load && !self.was_asked(seen.at) {
                     let what = ClusterFinding::RestartedInVain { generation }.of(seen.node);
                     seen.report(Subject::COORDINATOR, what, []);

@@ -1,260 +1,188 @@
-//! Outages and their five phases, which tile them (DESIGN: the way of a failure).
+//! Recoveries: from a fault until outputs are as timely as those of the same job without faults.
+//!
+//! This is the only place that computes a recovery time. It is a pure function of the faults, the
+//! restarts and the times at which the run was late. Those that overlap form one recovery.
 
-use stormglass_engine::model::ids::{CheckpointId, Generation};
-use stormglass_engine::observation::{Observation, Suspicion};
-use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::checkers::finding::Name;
-use crate::follow::Backlog;
-use crate::outcome::RecoveryFacts;
+use super::timeliness::{Late, LateKind, Timeliness};
+use crate::outcome::{RecoveryFacts, RestartFacts, RestartReason, UnknownRecovery};
 
-/// Outputs have to be on time for this long before an outage is over.
-const STEADY: Span = Span::secs(1);
+#[cfg(test)]
+mod tests;
 
-/// Whether outputs become visible on time: as soon after their record's arrival as before the first
-/// fault.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Visible {
-    /// The longest latency before the first fault.
-    calm: Span,
-    /// The most batches that waited for any task before the first fault.
-    calm_waiting: u32,
-    /// When an output became visible last, and when a late one did.
-    last: Instant,
-    late: Option<Instant>,
-}
-
-impl Visible {
-    /// An output became visible.
-    #[inline]
-    pub(super) fn output(&mut self, now: Instant, latency: Span, calm: bool) {
-        self.last = now;
-        if calm {
-            self.calm = self.calm.max(latency);
-        } else if !self.calm.is_zero() && latency > self.calm.scale(5, 4) {
-            self.late = Some(now);
-        }
-    }
-
-    /// So many batches wait for any task. If they are more than usual, what comes of them is late,
-    /// though others are on time.
-    pub(super) fn waiting(&mut self, now: Instant, batches: u32, calm: bool) {
-        if calm {
-            self.calm_waiting = self.calm_waiting.max(batches);
-        } else if !self.calm.is_zero() && batches > 2 * self.calm_waiting {
-            self.late = Some(now);
-        }
-    }
-
-    /// When a late output became visible last, and one on time after it; none if there is none yet.
-    /// If nothing is known of a time without faults, all are on time. At `rest` nothing is left to
-    /// be read: who is silent for longer than usual has published all.
-    pub(super) fn on_time(&self, now: Instant, rest: bool) -> Option<(Instant, Instant)> {
-        let silent = rest && now.since(self.last) > self.calm;
-        let late = self.late.unwrap_or(Instant::ZERO);
-        match self.last > late {
-            _ if self.calm.is_zero() || silent => Some((late, now)),
-            true => Some((late, self.last)),
-            false => None,
-        }
-    }
-}
-
-/// A fault that took effect on a process or its machine.
-#[derive(Clone, Debug)]
-pub(crate) struct Struck {
+/// A fault that took effect.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ActiveFault {
     /// Its number in the plan, from 1.
-    pub(crate) fault: usize,
-    /// When.
+    pub(crate) number: usize,
     pub(crate) at: Instant,
-    /// The process.
-    pub(crate) node: NodeId,
-    /// The offsets that the sources had reached.
-    pub(crate) offsets: Vec<u64>,
-    /// It may strike again by itself.
-    pub(crate) again: bool,
+    /// When it has healed.
+    pub(crate) until: Instant,
 }
 
-/// The outages of a run.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Outages {
-    struck: Vec<Struck>,
-    current: Option<Outage>,
-    past: Vec<Outage>,
+/// The course of a run with faults.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct History<'a> {
+    /// In the order of time.
+    pub(crate) faults: &'a [ActiveFault],
+    pub(crate) restarts: &'a [RestartFacts],
+    /// Whether a restart stops the job. With active replication other copies work meanwhile.
+    pub(crate) restarts_stop: bool,
+    /// When the job had done all its work, if it has.
+    pub(crate) finished: Instant,
+    /// When the last record arrived.
+    pub(crate) input_ended: Instant,
+    pub(crate) ended: Instant,
+    /// Why the last recovery has no end, if the job did not finish its work.
+    pub(crate) unfinished: Option<UnknownRecovery>,
 }
 
-/// An outage, as far as it has come.
-#[derive(Clone, Debug)]
-struct Outage {
+/// The time that one recovery takes.
+#[derive(Clone, Copy, Debug)]
+struct Period {
     fault: Option<usize>,
-    suspect: NodeId,
-    reason: Suspicion,
-    offsets: Vec<u64>,
-    generation: Generation,
-    checkpoint: Option<CheckpointId>,
     began: Instant,
-    suspected: Instant,
-    /// Somebody has looked when the suspect died.
-    known: bool,
-    granted: Option<Instant>,
-    running: Option<Instant>,
-    replayed: Option<Instant>,
-    /// Since when outputs have been on time.
-    on_time_since: Option<Instant>,
-    caught_up: Option<Instant>,
-    /// When a late output became visible last.
-    late: Option<Instant>,
-    /// When it was cut short.
-    cut: Option<Instant>,
+    end: Instant,
 }
 
-impl Outages {
-    /// A fault took effect.
-    pub(crate) fn struck(&mut self, struck: Struck) {
-        self.struck.push(struck);
+/// A reason for a recovery to begin or to continue.
+enum Evidence<'a> {
+    Restart(&'a RestartFacts),
+    Late(Late),
+}
+
+impl History<'_> {
+    /// The recoveries of the run, in order.
+    pub(crate) fn recoveries(&self, timeliness: &Timeliness) -> Vec<RecoveryFacts> {
+        let late = timeliness.late_executions.iter().chain(&timeliness.late_outputs);
+        self.recoveries_from(late.copied(), &timeliness.silences)
     }
 
-    /// Whether an outage is going on.
-    pub(crate) fn is_open(&self) -> bool {
-        self.current.is_some()
-    }
-
-    /// What is left to make up for, once every task runs again.
-    pub(crate) fn backlog(&self) -> Option<Backlog> {
-        let outage = self.current.as_ref().filter(|outage| outage.running.is_some())?;
-        Some(if outage.replayed.is_none() { Backlog::Replay } else { Backlog::Lag })
-    }
-
-    pub(super) fn observed(&mut self, now: Instant, what: &Observation, furthest: &[u64]) {
-        match *what {
-            Observation::Suspected { node, reason } => self.suspected(now, node, reason, furthest),
-            Observation::Granted { generation, restore, .. } => {
-                // One that comes later spreads the tasks again, and ends nothing.
-                if let Some(outage) = self.current.as_mut().filter(|of| of.running.is_none()) {
-                    outage.granted = Some(now);
-                    outage.generation = generation;
-                    outage.checkpoint = restore;
-                }
+    fn recoveries_from(
+        &self,
+        late: impl Iterator<Item = Late>,
+        silences: &[(Instant, Span)],
+    ) -> Vec<RecoveryFacts> {
+        let restarts = self.restarts.iter().map(|of| (of.began, Evidence::Restart(of)));
+        let mut all: Vec<_> = restarts.chain(late.map(|of| (of.due, Evidence::Late(of)))).collect();
+        all.sort_by_key(|(at, _)| *at);
+        let mut periods = Vec::new();
+        for (_, evidence) in all {
+            let period = match evidence {
+                Evidence::Restart(restart) => self.of_restart(restart, periods.last()),
+                Evidence::Late(late) => self.of_late(late, periods.last()),
+            };
+            periods.extend(period);
+            merge(&mut periods);
+        }
+        // A silence that is too short to be late by itself has delayed outputs all the same.
+        for (at, added) in silences {
+            if !periods.iter().any(|period| period.began <= *at) {
+                periods.extend(self.last_fault(*at).map(|fault| fault.period(fault.at)));
+                merge(&mut periods);
             }
-            Observation::Running { generation } => {
-                let current = self.current.as_mut().filter(|o| o.generation == generation);
-                if let Some(outage) = current {
-                    outage.running = Some(now);
-                }
+            if let Some(period) = periods.iter_mut().rfind(|period| period.began <= *at) {
+                period.end = period.end.max(period.began + *added).min(self.ended);
             }
-            _ => {}
+            merge(&mut periods);
         }
+        if self.unfinished.is_some() {
+            let last = periods.last().copied();
+            let last = last.or_else(|| self.last_fault(self.ended).map(|of| of.period(of.at)));
+            periods.extend(last.map(|last| Period { end: self.ended, ..last }));
+            merge(&mut periods);
+        }
+        periods.iter().map(|period| self.facts(*period)).collect()
     }
 
-    fn suspected(&mut self, now: Instant, node: NodeId, reason: Suspicion, furthest: &[u64]) {
-        if let Some(outage) = &mut self.current {
-            if outage.running.is_none() {
-                return;
-            }
-            outage.cut = Some(now);
-            self.past.extend(self.current.take());
-        }
-        // The fault that hit this machine last is to blame; each is blamed once.
-        let of_machine = |struck: &Struck| struck.node.machine == node.machine;
-        let blamed =
-            self.struck.iter().rposition(of_machine).map(|at| match self.struck[at].again {
-                true => self.struck[at].clone(),
-                false => self.struck.remove(at),
-            });
-        let earliest = self.past.last().and_then(Outage::end).unwrap_or(Instant::ZERO);
-        let began = blamed.as_ref().map_or(now, |struck| struck.at).max(earliest).min(now);
-        let offsets = blamed.as_ref().map_or_else(|| furthest.to_vec(), |s| s.offsets.clone());
-        self.current = Some(Outage {
-            fault: blamed.map(|struck| struck.fault),
-            suspect: node,
-            reason,
-            offsets,
-            generation: Generation(0),
-            checkpoint: None,
-            began,
-            suspected: now,
-            known: false,
-            granted: None,
-            running: None,
-            replayed: None,
-            on_time_since: None,
-            caught_up: None,
-            late: None,
-            cut: None,
-        });
+    fn last_fault(&self, until: Instant) -> Option<&ActiveFault> {
+        self.faults.iter().rfind(|fault| fault.at <= until)
     }
 
-    /// Looks when the suspect died. The outage began no earlier, though a fault was armed for long.
-    pub(super) fn look(&mut self, died: impl Fn(NodeId) -> Option<Instant>) {
-        let Some(outage) = self.current.as_mut().filter(|outage| !outage.known) else { return };
-        outage.known = true;
-        if let Some(died) = died(outage.suspect).filter(|died| *died <= outage.suspected) {
-            outage.began = outage.began.max(died);
-        }
+    /// A restart that a fault caused begins a recovery. Others occur without faults, too: they only
+    /// prolong one. Tasks that spread when all work is done delay nothing.
+    fn of_restart(&self, restart: &RestartFacts, last: Option<&Period>) -> Option<Period> {
+        let began = restart.began;
+        let after_fault =
+            restart.reason == RestartReason::Spread && self.last_fault(began).is_some();
+        let counts = restart.reason.is_failure()
+            || after_fault && self.restarts_stop && began < self.finished
+            || last.is_some_and(|last| began <= last.end);
+        let end = if self.restarts_stop { restart.end() } else { began };
+        counts.then_some(Period { fault: restart.fault, began, end })
     }
 
-    /// The sources' positions at one look, and when a late output became visible last and one on
-    /// time after it; none while outputs are late or the lag is high.
-    pub(super) fn sampled(
-        &mut self,
-        now: Instant,
-        position: &[u64],
-        on_time: Option<(Instant, Instant)>,
-    ) {
-        let Some(outage) = self.current.as_mut().filter(|o| o.running.is_some()) else { return };
-        if outage.replayed.is_none() {
-            let passed = position.iter().zip(&outage.offsets).all(|(next, fault)| next >= fault);
-            outage.replayed = passed.then_some(now);
+    /// A delay belongs to the recovery during which its record waited, unless a later fault was
+    /// active meanwhile. Without either it is chance, unless it is too long for that.
+    fn of_late(&self, late: Late, last: Option<&Period>) -> Option<Period> {
+        let Late { pending, due, done, kind } = late;
+        let prolonged = last.map(|last| Period { end: done, ..*last });
+        let waited = last.filter(|last| pending <= last.end);
+        if kind == LateKind::Execution {
+            return waited.and(prolonged);
         }
-        let replayed = outage.replayed.unwrap_or(Instant::FAR);
-        let Some((late, _)) = on_time.filter(|(_, on_time)| *on_time >= replayed) else {
-            outage.on_time_since = None;
-            return;
+        let active = self.faults.iter().rfind(|fault| fault.at <= due && fault.until >= pending);
+        if waited.is_some_and(|last| due <= last.end || active.is_none_or(|of| of.at <= last.end)) {
+            return prolonged;
+        }
+        // A job that is on time again after a restart has recovered, though on fewer machines.
+        let restarted = |fault: &ActiveFault| {
+            let by_it = |of: &RestartFacts| of.fault == Some(fault.number) && of.began <= due;
+            self.restarts_stop && self.restarts.iter().any(by_it)
         };
-        let since = *outage.on_time_since.get_or_insert(late.max(replayed));
-        if now.since(since) >= STEADY {
-            (outage.caught_up, outage.late) = (Some(since), Some(late));
-            self.past.extend(self.current.take());
-        }
+        let active = active.filter(|of| kind == LateKind::VeryLateOutput || !restarted(of));
+        let meanwhile = || self.faults.iter().find(|fault| (due..=done).contains(&fault.at));
+        let earlier = || self.last_fault(done).filter(|_| kind == LateKind::VeryLateOutput);
+        active.or_else(meanwhile).or_else(earlier).map(|fault| fault.period(done))
     }
 
-    /// All outages; one that is still open ends now.
-    pub(crate) fn all(&self, now: Instant, name: impl Fn(NodeId) -> String) -> Vec<RecoveryFacts> {
-        let open = self.current.clone().map(|mut outage| {
-            outage.cut = Some(now);
-            outage
-        });
-        self.past.iter().chain(&open).map(|outage| outage.recovery(&name)).collect()
+    fn facts(&self, Period { fault, began, end }: Period) -> RecoveryFacts {
+        let during = |restart: &&RestartFacts| (began..=end).contains(&restart.began);
+        let restarts: Vec<&RestartFacts> = self.restarts.iter().filter(during).collect();
+        let limits = restarts.iter().skip(1).map(|next| next.began).chain([end]);
+        // Until a failure by another fault, the job was catching up with the first one.
+        let first = restarts.first();
+        let is_own = first.is_some_and(|first| first.began == began || first.fault == fault);
+        let mut from = if is_own { began } else { first.map_or(end, |first| first.began) };
+        let before = [Span::ZERO, Span::ZERO, Span::ZERO, Span::ZERO, from.since(began)];
+        let mut stages = Vec::from_iter((!is_own).then_some(before));
+        for (restart, limit) in restarts.iter().zip(limits) {
+            let noticed = restart.began + restart.detection;
+            let restored = restart.began + restart.downtime();
+            stages.push([noticed, restart.decided(), restored, restart.end(), limit].map(
+                |until| {
+                    let length = until.min(limit).since(from);
+                    from += length;
+                    length
+                },
+            ));
+        }
+        RecoveryFacts {
+            fault,
+            began,
+            generations: restarts.iter().map(|restart| restart.generation).collect(),
+            stages,
+            outlasts_input: (began..end).contains(&self.input_ended),
+            unknown: self.unfinished.filter(|_| end == self.ended),
+        }
     }
 }
 
-impl Outage {
-    /// When it ended.
-    fn end(&self) -> Option<Instant> {
-        self.caught_up.or(self.cut)
+impl ActiveFault {
+    fn period(&self, end: Instant) -> Period {
+        Period { fault: Some(self.number), began: self.at, end }
     }
+}
 
-    fn recovery(&self, name: &impl Fn(NodeId) -> String) -> RecoveryFacts {
-        let end = self.end().expect("past outages have an end");
-        // A phase that was never entered is empty at the end.
-        let upto = |at: Option<Instant>| at.unwrap_or(end).min(end);
-        let (suspected, granted) = (self.suspected, upto(self.granted));
-        let (running, replayed) = (upto(self.running), upto(self.replayed));
-        RecoveryFacts {
-            fault: self.fault,
-            suspected: Name(name(self.suspect)),
-            reason: self.reason,
-            generation: self.generation.0,
-            checkpoint: self.checkpoint.map(|id| id.0),
-            began: self.began,
-            detection: suspected.since(self.began),
-            decision: granted.since(suspected),
-            restore: running.since(granted),
-            replay: replayed.since(running),
-            catch_up: end.since(replayed),
-            late: self.late.unwrap_or(end).since(self.began),
-            interrupted: self.caught_up.is_none(),
+/// Puts periods in order, and joins those that overlap.
+fn merge(periods: &mut Vec<Period>) {
+    periods.sort_by_key(|period| period.began);
+    periods.dedup_by(|next, period| {
+        let overlaps = next.began <= period.end;
+        if overlaps {
+            period.end = period.end.max(next.end);
         }
-    }
+        overlaps
+    });
 }

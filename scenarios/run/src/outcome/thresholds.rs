@@ -1,6 +1,6 @@
 //! Compares the metrics of a run with the thresholds of its scenario.
 
-use super::{Quantiles, RecoveryFacts, RunOutcome, Verdict};
+use super::{Quantiles, RunOutcome, Verdict};
 use crate::checkers::finding::{Finding, Subject, Violation};
 use crate::scenario::{Amount, Metric, Threshold};
 
@@ -8,10 +8,19 @@ impl RunOutcome {
     /// Makes the verdict "broken" if the run misses a threshold: with one violation for each.
     pub(crate) fn compare(&mut self, thresholds: &[Threshold]) {
         let missed = thresholds.iter().filter_map(|threshold| {
-            let found = self.metric(threshold.metric).filter(|found| !threshold.is_met(*found))?;
+            let threshold = *threshold;
+            let finding = match (threshold.metric, self.recovery_time.unknown()) {
+                (Metric::RecoveryTimeMax, Some(why)) => {
+                    Finding::ThresholdUnknown { threshold, why }
+                }
+                (metric, _) => {
+                    let found = self.metric(metric).filter(|found| !threshold.is_met(*found))?;
+                    Finding::ThresholdMissed { threshold, found }
+                }
+            };
             Some(Violation {
                 subject: Subject::Metric(threshold.metric),
-                finding: Finding::ThresholdMissed { threshold: *threshold, found },
+                finding,
                 at: self.ended,
                 events: Vec::new(),
             })
@@ -22,7 +31,7 @@ impl RunOutcome {
         }
     }
 
-    /// The value of a metric; none without a sample, as of recoveries in a run without failures.
+    /// The value of a metric; none without a sample, like the recovery time without faults.
     pub fn metric(&self, metric: Metric) -> Option<Amount> {
         let (latency, checkpoint) = (&self.flow.latency, &self.checkpoints.duration);
         let time = |of: &Quantiles, value| (of.count > 0).then_some(Amount::Time(value));
@@ -35,9 +44,7 @@ impl RunOutcome {
             Metric::CheckpointP95 => time(checkpoint, checkpoint.p95),
             Metric::CheckpointP99 => time(checkpoint, checkpoint.p99),
             Metric::CheckpointMax => time(checkpoint, checkpoint.max),
-            Metric::RecoveryTimeMax => {
-                self.recoveries.iter().map(RecoveryFacts::total).max().map(Amount::Time)
-            }
+            Metric::RecoveryTimeMax => self.recovery_time.known().map(Amount::Time),
             Metric::LagMax => Some(Amount::Records(self.flow.max_lag)),
             Metric::Throughput => Some(Amount::Rate(self.flow.records_per_second_milli)),
         }

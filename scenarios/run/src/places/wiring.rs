@@ -156,6 +156,7 @@ fn control(cluster: &scenario::ClusterSettings) -> ControlSettings {
             failed_calls: cluster.heartbeat_failures,
             deploy: cluster.deploy_time,
             load: cluster.load_time,
+            tasks_stay: !cluster.spread_tasks,
             restored: cluster.restore_bandwidth.map(|bandwidth| bandwidth.0),
         },
         scheduler: cluster.scheduler,

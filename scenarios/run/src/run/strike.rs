@@ -65,9 +65,10 @@ impl Run {
         let state = &self.faults[fault];
         if state.hit || !state.armed.is_empty() {
             let again = matches!(action.kind(), ActionKind::CrashLoop);
-            let struck = Struck { fault: fault + 1, at: now, node, offsets, again };
+            let struck =
+                Struck { fault: fault + 1, at: now, until: lasts.max(last), node, offsets, again };
             let observer = self.world.watcher_mut();
-            observer.metrics.outages.struck(struck);
+            observer.metrics.restarts.struck(struck);
         }
         self.look_round();
     }
@@ -86,8 +87,9 @@ impl Run {
             if let Some(node) = dies {
                 let observer = self.world.watcher_mut();
                 let offsets = observer.metrics.furthest().to_vec();
-                let struck = Struck { fault: number + 1, at: now, node, offsets, again: false };
-                observer.metrics.outages.struck(struck);
+                let struck =
+                    Struck { fault: number + 1, at: now, until: now, node, offsets, again: false };
+                observer.metrics.restarts.struck(struck);
             }
             self.look_round();
         }

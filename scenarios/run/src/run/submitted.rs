@@ -204,7 +204,7 @@ impl Run {
                 at: *at,
                 killed,
                 records: of.flow.records,
-                failovers: of.recoveries.len(),
+                restarts: of.restarts.len(),
                 verdict: of.verdict.words(),
             });
             let name = Name(name.to_string());
@@ -237,7 +237,7 @@ impl Run {
     }
 
     /// Lets the run of a submitted topology do something in the world.
-    fn with_submitted<T>(&mut self, at: usize, act: impl FnOnce(&mut Run) -> T) -> T {
+    pub(super) fn with_submitted<T>(&mut self, at: usize, act: impl FnOnce(&mut Run) -> T) -> T {
         let Run { world, submitted, .. } = self;
         let run = &mut submitted[at].run;
         std::mem::swap(&mut world.watcher_mut().others[at].1, run.world.watcher_mut());

@@ -1,22 +1,23 @@
 use super::*;
 
 #[test]
-fn outages_give_a_sample_each_and_runs_one() {
+fn a_run_gives_one_sample_of_what_it_measured() {
     let second = 1_000_000_000;
     let facts = SweepFacts {
         ended_ns: 1_800 * second,
         useful_ppm: 700_000,
-        outages: vec![[second, 0, second, 2 * second, 0], [second; 5]],
+        recovery: Some([second, 0, second, 2 * second, second]),
         wrong_suspicions: 3,
         triggered: 8,
         expired: 2,
         latency: [10, second, 2 * second, 3 * second, 4 * second],
         ..SweepFacts::default()
     };
-    assert_eq!(Measure::Outage.samples(&facts), [4.0, 5.0]);
-    assert_eq!(Measure::Replay.samples(&facts), [2.0, 1.0]);
-    assert_eq!(Measure::Down.samples(&facts), [2.0, 3.0]);
-    assert_eq!(Measure::Arrears.samples(&facts), [2.0, 2.0]);
+    assert_eq!(Measure::RecoveryTime.samples(&facts), [5.0]);
+    assert_eq!(Measure::Replay.samples(&facts), [2.0]);
+    assert_eq!(Measure::Down.samples(&facts), [2.0]);
+    assert_eq!(Measure::Arrears.samples(&facts), [3.0]);
+    assert_eq!(Measure::named("outage").ok(), Some(Measure::RecoveryTime));
     assert_eq!(Measure::UsefulWork.samples(&facts), [0.7]);
     assert!((Measure::Overhead.samples(&facts)[0] - 0.3).abs() < 1e-12);
     assert_eq!(Measure::FalseSuspicions.samples(&facts), [6.0]);

@@ -48,7 +48,7 @@ fn what_is_measured_is_held_against_the_formula() {
             useful_ppm,
             model_ppm: Some(700_000),
             checkpoint: [1, checkpoint, checkpoint, checkpoint],
-            outages: vec![[0, 0, 3_000_000_000, 0, 0]],
+            downtime: (1, 3_000_000_000),
             faults: 7,
             ..SweepFacts::default()
         },

@@ -55,10 +55,10 @@ fn a_failure_is_known_by_law_component_and_phase() {
     violations[0].subject = Subject::Role(Role::Worker);
     assert_eq!(signature(&outcome).component, "worker");
 
-    let began = outcome.recoveries[0].began;
+    let began = outcome.restarts[0].began;
     let last = outcome.faults.iter().filter(|f| f.took_effect).filter_map(|f| f.at).max().unwrap();
-    outcome.recoveries.truncate(1);
-    let end = began + outcome.recoveries[0].total();
+    outcome.restarts.truncate(1);
+    let end = outcome.restarts[0].end();
     let after = stormglass_sim::time::Span::secs(1_000);
     let phases = [
         (stormglass_sim::time::Instant::ZERO, "calm"),
