@@ -35,6 +35,7 @@ mod pinned;
 mod production;
 mod queues;
 mod rare_events;
+mod recovery_laws;
 mod recovery_time;
 mod regressions;
 mod remote_state;
