@@ -121,8 +121,26 @@ impl Binder<'_> {
         all.iter().map(|one| self.read(one)).collect()
     }
 
-    /// Reads an expression.
+    /// Reads an expression that has a value.
     pub(crate) fn read(&self, expr: &Expr) -> Result<Expression, Mistake> {
+        let read = self.read_or_clock(expr)?;
+        let role = match (&read.node, self.outer) {
+            (Node::Outer(at), Some(outer)) => outer.0[*at].1.role,
+            _ => self.role(&read),
+        };
+        if role == Role::Proctime {
+            let help = "use event time; processing time can only order the rows of OVER and LIMIT";
+            return Err(mistake(
+                &expr.place,
+                format!("processing time as a value {CHANGES}"),
+                help,
+            ));
+        }
+        Ok(read)
+    }
+
+    /// Reads an expression, or the name of a column with processing time.
+    pub(crate) fn read_or_clock(&self, expr: &Expr) -> Result<Expression, Mistake> {
         match (self.special)(expr) {
             Some(answer) => answer,
             None => folded(self.bind(expr)?, &expr.place),

@@ -37,6 +37,7 @@ pub(crate) struct Table {
     /// The columns that are declared `NOT NULL`. Those of the key cannot be null either.
     pub(crate) not_null: Vec<usize>,
     pub(crate) mode: Mode,
+    /// None for the scenario's `input`.
     pub(crate) topic: Option<String>,
     /// A partition without a record for this time does not hold event time back.
     pub(crate) idle: Option<Span>,
@@ -139,7 +140,7 @@ impl Table {
     fn option(&mut self, name: &str, value: &str) -> Result<(), (String, String)> {
         let wrong = |help: &str| Err((format!("`{name}` cannot be '{value}'"), help.to_string()));
         match name {
-            "topic" => self.topic = Some(value.to_string()),
+            "topic" => self.topic = Some(value.to_string()).filter(|topic| topic != "input"),
             "changelog-mode" => {
                 self.mode = match value {
                     "insert" => Mode::Insert,

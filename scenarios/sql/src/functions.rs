@@ -6,7 +6,7 @@ use stormglass_engine::api::value::Value;
 
 use crate::calendar::{self, Unit};
 use crate::regex::Regex;
-use crate::types::{LONGEST_RESULT, STRING, SqlType};
+use crate::types::{STRING, SqlType, check_length};
 use crate::{cast, decimal};
 
 /// An argument with its type.
@@ -94,7 +94,9 @@ const MOMENT: Gives = |types| {
 };
 
 fn ok(text: impl Into<String>) -> Result<Value, String> {
-    Ok(Value::from(text.into()))
+    let text: String = text.into();
+    check_length(text.len())?;
+    Ok(text.into())
 }
 
 fn part(args: &[Argument], unit: Unit) -> Result<Value, String> {
@@ -154,14 +156,6 @@ fn down(units: i128, from: u8, to: u8) -> Option<i128> {
 }
 fn up(units: i128, from: u8, to: u8) -> Option<i128> {
     down(-units, from, to).map(|units| -units)
-}
-
-/// Refuses to make a text that is longer than [`LONGEST_RESULT`].
-fn check_length(length: usize) -> Result<(), String> {
-    match length > LONGEST_RESULT {
-        true => Err(format!("a text would have a length of {length}: at most {LONGEST_RESULT}")),
-        false => Ok(()),
-    }
 }
 
 /// `TO_TIMESTAMP_LTZ`: null outside of the years 0 to 9999, as in Flink.
@@ -309,7 +303,11 @@ const FUNCTIONS: &[Function] = &[
     strict("REGEXP_REPLACE", (3, 3), TEXT, |a, _| {
         ok(regex(a)?.replace(string(a, 0), string(a, 2))?)
     }),
-    strict("REPLACE", (3, 3), TEXT, |a, _| ok(string(a, 0).replace(string(a, 1), string(a, 2)))),
+    strict("REPLACE", (3, 3), TEXT, |a, _| {
+        let (text, old, new) = (string(a, 0), string(a, 1), string(a, 2));
+        check_length(text.matches(old).count().saturating_mul(new.len()))?;
+        ok(text.replace(old, new))
+    }),
     strict("REVERSE", (1, 1), TEXT, |a, _| ok(string(a, 0).chars().rev().collect::<String>())),
     strict("REPEAT", (2, 2), TEXT_INT, |a, _| {
         let (text, times) = (string(a, 0), usize::try_from(int(a, 1)).unwrap_or(0));

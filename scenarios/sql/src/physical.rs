@@ -79,15 +79,8 @@ pub(crate) fn topology(
         once: (0..tables.len()).map(|at| uses(relation, at) == 1).collect(),
         ordered: false,
     };
-    let mut shown: Vec<(String, SqlType)> = Vec::new();
-    for column in &relation.columns {
-        // Fields of a tuple have different names.
-        let numbered = (2..).map(|number| format!("{}-{number}", column.name));
-        let mut names = [column.name.clone()].into_iter().chain(numbered);
-        let is_new = |name: &String| name != "change" && shown.iter().all(|(of, _)| of != name);
-        let name = names.find(is_new).unwrap_or_default();
-        shown.push((name, column.ty));
-    }
+    let shown = field_names(&relation.columns).into_iter().zip(&relation.columns);
+    let shown = shown.map(|(name, column)| (name, column.ty)).collect();
     let shown = relation.clone().step(Step::Present(shown), relation.columns.clone());
     let stream = builder.place(&shown, Vec::new())?;
     let sink = builder.topology.sink(SINK, 1);
@@ -100,6 +93,17 @@ pub(crate) fn topology(
     let whole = WholeQuery { tables: tables.into(), relation: shown };
     builder.topology.whole_input(Arc::new(whole));
     Ok(builder.topology)
+}
+
+/// Names for columns as the fields of a tuple: they differ from each other and from `change`.
+fn field_names(columns: &[Column]) -> Vec<String> {
+    let mut all = Vec::new();
+    for column in columns {
+        let numbered = (2..).map(|number| format!("{}-{number}", column.name));
+        let mut names = [column.name.clone()].into_iter().chain(numbered);
+        all.extend(names.find(|name| name != "change" && !all.contains(name)));
+    }
+    all
 }
 
 fn mistake<T>(place: &Place, message: &str, help: &str) -> Result<T, Mistake> {
@@ -210,8 +214,7 @@ impl Builder<'_> {
         if self.spouts.insert(at) {
             let mut fields = fields(table.columns.len(), &steps);
             if steps.is_empty() {
-                let names = table.columns.iter().map(|column| column.name.clone());
-                fields.splice(1.., names);
+                fields.splice(1.., field_names(&table.columns));
             }
             self.fields.insert(table.name.clone(), fields.clone());
             let (table, steps) = (Arc::new(table.clone()), steps.into());
@@ -223,7 +226,7 @@ impl Builder<'_> {
                 let disorder = Span::millis(behind.saturating_sub(1).max(0) as u64);
                 let mut strategy = WatermarkStrategy::bounded(disorder);
                 strategy.idle = table.idle;
-                component.watermarks(&table.columns[time].name, strategy);
+                component.watermarks(&self.fields[&table.name][time + 1], strategy);
             }
             if let Some(topic) = &table.topic {
                 component.reads(topic);

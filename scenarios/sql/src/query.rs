@@ -102,7 +102,7 @@ impl Selection {
         let special = |expr: &Expr| selected(expr).or_else(|| (binder.special)(expr));
         let read = |by: &SortKey| {
             let Syntax::Number(number) = &by.by.what else {
-                return Binder { special: &special, ..*binder }.read(&by.by);
+                return Binder { special: &special, ..*binder }.read_or_clock(&by.by);
             };
             let found = number.parse::<usize>().ok().and_then(|at| all.get(at.checked_sub(1)?));
             found.cloned().ok_or_else(|| {
@@ -132,6 +132,15 @@ fn uncorrelated(expression: &Expression, place: &Place) -> Result<(), Mistake> {
     }
     let message = "a column of the query around is not supported here";
     Err(mistake(place, message, "it can stand in a comparison in WHERE; or use a join"))
+}
+
+/// Refuses to compare whole rows that have a processing time.
+fn comparable(relation: &Relation, place: &Place) -> Result<(), Mistake> {
+    let Some(clock) = relation.columns.iter().find(|of| of.role == Role::Proctime) else {
+        return Ok(());
+    };
+    let message = format!("rows cannot be compared by the processing time `{}`", clock.name);
+    Err(mistake(place, message, "select the other columns"))
 }
 
 /// Both sides of a condition that compares the query around with this one by `=`: theirs, ours.
@@ -315,7 +324,9 @@ impl Planner<'_> {
             let message = "with DISTINCT, rows can be sorted only by what is selected";
             return Err(mistake(&by.by.place, message, "select it, too"));
         }
-        Ok(Nested { relation: nested.relation.first(nested.width).distinct(), ..nested })
+        let relation = nested.relation.first(nested.width);
+        comparable(&relation, &select.place)?;
+        Ok(Nested { relation: relation.distinct(), ..nested })
     }
 
     /// Whether a query without `GROUP BY` has aggregates.
@@ -522,7 +533,7 @@ impl Planner<'_> {
                     continue;
                 }
             };
-            let read = binder.read(expr)?;
+            let read = binder.read_or_clock(expr)?;
             let name = match (alias, &expr.what) {
                 (Some(name), _) => name.name.clone(),
                 (None, Syntax::Name(parts)) => {
@@ -633,7 +644,7 @@ impl Planner<'_> {
                     }
                     None => None,
                 },
-                Err(mistake) if is_name => Some(Err(mistake)),
+                Err(mistake) if is_name || of_window(expr).is_some() => Some(Err(mistake)),
                 Err(_) => None,
             }
         };
@@ -847,7 +858,9 @@ fn over_call(
     let partition = over.partition.iter().map(read).collect::<Result<Vec<_>, _>>()?;
     let mut order = Vec::new();
     for by in &over.order {
-        order.push((read(&by.by)?, by.clone()));
+        let key = binder.read_or_clock(&by.by)?;
+        uncorrelated(&key, &by.by.place)?;
+        order.push((key, by.clone()));
     }
     if order.is_empty() {
         return refuse(format!("{name} needs an order"), "add ORDER BY after OVER");

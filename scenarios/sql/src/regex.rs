@@ -292,6 +292,7 @@ impl Regex {
             let (start, end) = groups[0].unwrap_or((at, at));
             result.extend(&text[at..start]);
             result += with;
+            crate::types::check_length(result.len())?;
             // An empty match moves on by one character.
             if end == start {
                 result.extend(text.get(end));

@@ -5,7 +5,7 @@ use std::fmt;
 /// Length of a `STRING`: it is the longest `VARCHAR`.
 pub(crate) const LONGEST: u32 = i32::MAX as u32;
 /// Maximum length of a text that a function makes or a `CHAR` is padded to.
-pub(crate) const LONGEST_RESULT: usize = 1 << 24;
+const LONGEST_RESULT: usize = 1 << 24;
 /// Most digits of a `DECIMAL`.
 pub(crate) const DIGITS: u8 = 38;
 
@@ -41,6 +41,14 @@ pub(crate) enum SqlType {
 use SqlType::*;
 
 pub(crate) const STRING: SqlType = Varchar(LONGEST);
+
+/// Refuses to make a text that is longer than [`LONGEST_RESULT`].
+pub(crate) fn check_length(length: usize) -> Result<(), String> {
+    match length > LONGEST_RESULT {
+        true => Err(format!("a text would have a length of {length}: at most {LONGEST_RESULT}")),
+        false => Ok(()),
+    }
+}
 
 /// An operation on numbers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -46,7 +46,7 @@ struct System {
 }
 
 const SYSTEMS: &[System] = &[
-    System { name: "flink", is_meant: flink::is_meant, run: flink::run, pinned: [238, 2, 0] },
+    System { name: "flink", is_meant: flink::is_meant, run: flink::run, pinned: [239, 2, 0] },
     System { name: "kafka", is_meant: kafka::is_meant, run: kafka::run, pinned: [62, 0, 0] },
     System { name: "storm", is_meant: storm::is_meant, run: storm::run, pinned: [11, 3, 0] },
     System {

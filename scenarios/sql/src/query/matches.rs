@@ -14,6 +14,9 @@ use crate::relation::{Column, Operator, Relation, Role};
 use crate::syntax::{Expr, Function, Ident, Matches, SkipTo, Source, Syntax, Variable, mistake};
 use crate::types::SqlType;
 
+/// Maximum number in a quantifier. The pattern has a state for each repetition.
+const MOST_REPEATS: usize = 10_000;
+
 impl Planner<'_> {
     pub(super) fn matches(&self, table: &Source, of: &Matches) -> Result<Relation, Mistake> {
         let (relation, scope) = self.alone(table)?;
@@ -102,6 +105,10 @@ fn check(variable: &Variable, is_last: bool, before: &[&str]) -> Result<(), Mist
             format!("`{}` takes no rows", name.name),
             "write {1,3} for one to three rows",
         );
+    }
+    if variable.most.unwrap_or(variable.least) > MOST_REPEATS {
+        let help = format!("write at most {MOST_REPEATS}, or `+` with a condition on COUNT");
+        return refuse(format!("`{}` is repeated too often", name.name), &help);
     }
     if variable.reluctant && times == (0, Some(1)) {
         return refuse("`??` is not supported".into(), "write `?`");

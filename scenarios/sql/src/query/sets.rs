@@ -3,7 +3,7 @@
 use stormglass_engine::api::value::Value;
 use stormglass_sim::settings::Mistake;
 
-use super::{Nested, Planner, join};
+use super::{Nested, Planner, comparable, join};
 use crate::aggregate::{Aggregate, Call};
 use crate::expression::{Expression, Node, Operation};
 use crate::functions;
@@ -36,6 +36,11 @@ fn combined(
     if left.width() != right.width() {
         let message = format!("one side has {} columns, the other {}", left.width(), right.width());
         return Err(mistake(place, message, "select the same columns on both sides"));
+    }
+    let is_clock = |column: &Column| column.role == Role::Proctime;
+    let clocks = |side: &Relation| side.columns.iter().map(is_clock).collect::<Vec<_>>();
+    if (operator, all) != (SetOperator::Union, true) || clocks(&left) != clocks(&right) {
+        comparable(&left, place).and(comparable(&right, place))?;
     }
     let pairs = left.columns.iter().zip(&right.columns);
     let types = pairs.map(|(a, b)| {

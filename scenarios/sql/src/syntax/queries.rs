@@ -184,8 +184,10 @@ impl Parser<'_> {
 
     fn from(&mut self) -> Read<Vec<Joined>> {
         let mut all = vec![Joined { source: self.source()?, outer: [false; 2], on: None }];
+        let mut has_comma = false;
         loop {
             if self.sign(",") {
+                has_comma = true;
                 all.push(Joined { source: self.source()?, outer: [false; 2], on: None });
                 continue;
             }
@@ -213,6 +215,11 @@ impl Parser<'_> {
                     true => Ok(all),
                     false => self.expected("JOIN"),
                 };
+            }
+            // Databases disagree on whether the comma or the join comes first.
+            if has_comma && outer[1] {
+                let message = "RIGHT JOIN and FULL JOIN are not supported after a comma";
+                return Err(mistake(&start, message, "write CROSS JOIN, or join in a subquery"));
             }
             let source = self.source()?;
             if self.is("USING") {

@@ -13,8 +13,8 @@ use crate::relation::{Frame, Order, compare};
 
 /// Rows whose time has not come: time and row, one after the other.
 const WAITING: ValueState = ValueState::new(0, "waiting");
-/// Number of rows and of different times so far, what the aggregates have, and times and rows that
-/// are still needed.
+/// Number of rows and of different times so far, what the aggregates have, times and rows that are
+/// still needed, and the last time.
 const SEEN: ValueState = ValueState::new(1, "seen");
 
 /// The functions that number rows, or look at one of them, for a row at a place. `peers` are the
@@ -50,6 +50,15 @@ pub(crate) struct OverTime {
 }
 
 impl OverTime {
+    /// The time up to which rows of the current key are late. As in Flink, a frame of limited
+    /// length takes a row behind the watermark unless a later one is out already.
+    fn late_until(&self, cx: &mut Context<'_>) -> i64 {
+        if self.frame.before.is_none() {
+            return cx.now();
+        }
+        cx.bolt.get(SEEN).and_then(|seen| row(seen).get(4)?.as_int()).unwrap_or(i64::MIN)
+    }
+
     /// Gives out the rows of one time.
     fn give(&self, at: i64, rows: &[Value], cx: &mut Context<'_>) -> Outcome {
         let seen = cx.take(&SEEN);
@@ -110,7 +119,8 @@ impl OverTime {
         }
         history.drain(..history.len().saturating_sub(2 * kept));
         let count = count + rows.len() as i64;
-        let seen = vec![count.into(), (times + 1).into(), packed(&states), packed(&history)];
+        let seen =
+            vec![count.into(), (times + 1).into(), packed(&states), packed(&history), at.into()];
         cx.put(&SEEN, seen);
         Ok(())
     }
@@ -126,7 +136,7 @@ impl Work for OverTime {
 
     fn change(&self, _: usize, _: RowKind, one: &[Value], cx: &mut Context<'_>) -> Outcome {
         let Some(column) = self.time else { return self.give(0, &[packed(one)], cx) };
-        if let Some(time) = one[column].as_int().filter(|time| *time > cx.now()) {
+        if let Some(time) = one[column].as_int().filter(|time| *time > self.late_until(cx)) {
             let mut waiting = cx.take(&WAITING);
             waiting.extend([time.into(), packed(one)]);
             cx.put(&WAITING, waiting);

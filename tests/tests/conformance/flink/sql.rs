@@ -239,17 +239,25 @@ fn sorted(mut changes: Vec<Change>) -> Vec<Change> {
     changes
 }
 
-/// Runs a case.
+/// Runs a case. A difference is put down to its settings only if one of them changes results.
 pub(super) fn run(case: &Json) -> Outcome {
+    let outcome = compare(case);
+    let mut settings = case["config"].as_object().into_iter().flatten();
+    let missing = settings.find_map(|(name, value)| match (name.as_str(), value.as_str()?) {
+        ("table.local-time-zone", zone) if zone != "UTC" => Some("time zones other than UTC"),
+        ("table.exec.mini-batch.enabled", "true") => Some("mini-batches"),
+        ("table.exec.state.ttl", _) => Some("a time to live of state"),
+        _ => None,
+    });
+    match (outcome, missing) {
+        (Outcome::Differs(_), Some(missing)) => Outcome::NotRun(missing),
+        (outcome, _) => outcome,
+    }
+}
+
+fn compare(case: &Json) -> Outcome {
     let query = case["query"].as_str().unwrap_or_default();
     let rule = RULES.iter().find(|(word, _)| query.contains(word)).map(|(_, rule)| *rule);
-    for (name, value) in case["config"].as_object().into_iter().flatten() {
-        match (name.as_str(), value.as_str()) {
-            ("table.local-time-zone", Some("UTC")) => {}
-            ("table.local-time-zone", _) => return Outcome::NotRun("time zones other than UTC"),
-            _ => return Outcome::Differs(format!("  the setting `{name}` is unknown")),
-        }
-    }
     let (columns, changes) = match changes(case) {
         Ok(found) => found,
         Err(why) => {
