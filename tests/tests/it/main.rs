@@ -49,6 +49,8 @@ mod shrinking;
 mod sinks;
 mod sources;
 mod sql;
+mod sql_answers;
+mod sqlite;
 mod stateful_bolts;
 mod states;
 mod stores;

@@ -1,0 +1,219 @@
+//! Random queries against SQLite.
+//!
+//! The oracle of a run shares its plan and its functions with the job, so it cannot see their
+//! mistakes. Here each seed gives tables with changes (`tables`), a query (`queries`) and a cluster
+//! with a crash. The table that the cluster has published must be SQLite's result over the final
+//! rows.
+//!
+//! `SQL_SEEDS=1000..6000 cargo test -p stormglass-tests --test it sqlite -- --nocapture` tries
+//! other seeds. A failure prints a shell script that runs its scenario.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use rusqlite::Connection;
+use rusqlite::types::ValueRef;
+use stormglass_engine::api::value::Value;
+use stormglass_engine::planted::PlantedBug;
+use stormglass_scenarios::outcome::Verdict;
+use stormglass_scenarios::rows::RowRecording;
+use stormglass_scenarios::run::Setup;
+use stormglass_scenarios::scenario::Scenario;
+use stormglass_scenarios::topologies::Registry;
+use stormglass_sim::draw::{Draw, RandomStream};
+use stormglass_tests::runs::numbers;
+
+mod queries;
+mod tables;
+
+use tables::Table;
+
+/// The mechanisms that give exactly-once, with their settings.
+const MECHANISMS: [(&str, &str); 5] = [
+    ("checkpoints", "checkpoint.interval = \"300ms\""),
+    ("checkpoints", "checkpoint = { interval = \"300ms\", alignment = \"unaligned\" }"),
+    ("micro-batches", "checkpoint.interval = \"300ms\""),
+    ("changelog", ""),
+    ("active-replication", ""),
+];
+
+/// The random choices of a seed.
+struct Dice(RandomStream);
+
+impl Dice {
+    fn below(&mut self, bound: usize) -> usize {
+        self.0.below(bound as u64) as usize
+    }
+    fn percent(&mut self, chance: usize) -> bool {
+        self.below(100) < chance
+    }
+    fn pick<T: Clone>(&mut self, all: &[T]) -> T {
+        all[self.below(all.len())].clone()
+    }
+}
+
+/// How often a table has each row.
+type Counts = BTreeMap<Vec<Value>, i64>;
+
+/// A scenario, and the same question for SQLite.
+struct Case {
+    scenario: String,
+    /// Texts of the input files by name.
+    files: BTreeMap<String, String>,
+    /// Creates the final tables in SQLite.
+    contents: String,
+    /// The query in SQLite's dialect.
+    query: String,
+}
+
+impl Case {
+    fn new(seed: u64) -> Case {
+        let mut dice = Dice(RandomStream::new(seed, &[]));
+        let count = 1 + dice.below(3);
+        let mut tables: Vec<Table> =
+            ["t1", "t2", "t3"][..count].iter().map(|name| Table::new(name, &mut dice)).collect();
+        let query = queries::query(&tables, &mut dice);
+        tables.retain(|table| query.contains(table.name));
+        let (recovery, settings) = MECHANISMS[seed as usize % MECHANISMS.len()];
+        let mut scenario = format!("name = \"q\"\nrecovery = \"{recovery}\"\n{settings}\n");
+        // The first table reads `input`. The others share it or have their own topics.
+        let mut topics: BTreeMap<&str, Vec<&Table>> = BTreeMap::new();
+        let mut script = String::new();
+        for (at, table) in tables.iter().enumerate() {
+            let topic = Some(table.name).filter(|_| at > 0 && dice.percent(50));
+            topics.entry(topic.unwrap_or("input")).or_default().push(table);
+            script += &table.declaration(topic);
+        }
+        let mut files = BTreeMap::new();
+        for (topic, tables) in topics {
+            let key = if topic == "input" { topic.into() } else { format!("topics.{topic}") };
+            let (rate, partitions) = (dice.pick(&[8, 15, 40]), 1 + dice.below(4));
+            let file = format!("csv = {{ file = \"{topic}.csv\" }}");
+            scenario +=
+                &format!("{key} = {{ rate = \"{rate}/s\", partitions = {partitions}, {file} }}\n");
+            files.insert(format!("{topic}.csv"), tables::file(&tables, &mut dice));
+        }
+        let victim = dice.pick(&["publish", tables[0].name]);
+        scenario += &format!(
+            "topology.name = \"q\"\ntopology.sql = '''\n{script}{}\n'''\n\n\
+             [[fault]]\nat = \"30%..80%\"\ncrash = {{ who = \"worker-of:{victim}\" }}\n",
+            queries::in_flink(&query),
+        );
+        let contents = tables.iter().map(Table::in_sqlite).collect();
+        Case { scenario, files, contents, query: queries::in_sqlite(&query) }
+    }
+
+    fn expected(&self) -> rusqlite::Result<Counts> {
+        let database = Connection::open_in_memory()?;
+        database.execute_batch(&self.contents)?;
+        let mut statement = database.prepare(&self.query)?;
+        let width = statement.column_count();
+        let (mut rows, mut counts) = (statement.query([])?, Counts::new());
+        while let Some(row) = rows.next()? {
+            let value = |at| match row.get_ref_unwrap(at) {
+                ValueRef::Null => Value::Null,
+                ValueRef::Integer(number) => number.into(),
+                ValueRef::Real(number) => number.into(),
+                ValueRef::Text(text) | ValueRef::Blob(text) => {
+                    Value::from(&*String::from_utf8_lossy(text))
+                }
+            };
+            *counts.entry((0..width).map(value).collect()).or_default() += 1;
+        }
+        Ok(counts)
+    }
+
+    /// Runs the scenario. Returns its verdict and the table that it has published.
+    fn published(&self, seed: u64, bugs: Vec<PlantedBug>) -> Result<(Verdict, Counts), String> {
+        let load = |name: &str| Ok(Cow::Owned(self.files[name].clone()));
+        let setup = Scenario::parse(&self.scenario, "q.toml")
+            .and_then(|of| Setup::new(&Arc::new(of), &Registry::default(), &load, seed))
+            .map_err(|problem| format!("refused: {problem}"))?;
+        let outcome = Setup { rows: RowRecording::All, bugs, ..setup }.run();
+        // SQLite's truth values are integers.
+        let plain = |value: &Value| match value {
+            Value::Bool(is) => i64::from(*is).into(),
+            other => other.clone(),
+        };
+        let rows = outcome.rows_of("publish").expect("rows are recorded").counts().into_iter();
+        let rows = rows.map(|(row, times)| (row.values.iter().map(plain).collect(), times));
+        Ok((outcome.verdict, rows.collect()))
+    }
+
+    /// Compares both. Returns the verdict, and whether the result has rows.
+    fn compare(&self, seed: u64) -> Result<(Verdict, bool), String> {
+        let expected = self.expected().map_err(|error| format!("SQLite refuses it: {error}"))?;
+        let (verdict, published) = self.published(seed, Vec::new())?;
+        if published != expected {
+            let only = |a: &Counts, b: &Counts| -> Counts {
+                let rows = a.iter().filter(|(row, times)| b.get(*row) != Some(times));
+                rows.map(|(row, times)| (row.clone(), *times)).collect()
+            };
+            return Err(format!(
+                "the tables differ (verdict: {})\n  published {:?}\n  SQLite    {:?}",
+                verdict.words(),
+                only(&published, &expected),
+                only(&expected, &published),
+            ));
+        }
+        match verdict {
+            Verdict::Holds | Verdict::CouldNotJudge(_) => Ok((verdict, !expected.is_empty())),
+            _ => Err(format!("the table is right, but the verdict is {}", verdict.words())),
+        }
+    }
+
+    /// A shell script that runs the scenario.
+    fn script(&self, seed: u64) -> String {
+        let files = self.files.iter().map(|(name, text)| (name.as_str(), text));
+        let files = files.chain([("q.toml", &self.scenario)]);
+        let files = files.map(|(name, text)| format!("cat > {name} <<'END'\n{text}END\n"));
+        let run = format!("stormglass run ./q.toml --seed {seed} --rows - --final");
+        format!("{}{run}\n# In SQLite: {}\n", files.collect::<String>(), self.query)
+    }
+}
+
+#[test]
+fn random_queries_give_the_tables_of_sqlite() {
+    let seeds = numbers("SQL_SEEDS", 0..200);
+    let (mut with_rows, mut not_judged, mut failed) = (0, 0, Vec::new());
+    for seed in seeds.clone() {
+        let case = Case::new(seed);
+        match case.compare(seed) {
+            Ok((verdict, has_rows)) => {
+                with_rows += u64::from(has_rows);
+                if verdict != Verdict::Holds {
+                    not_judged += 1;
+                    println!("# seed {seed}: equal, and {}", verdict.words());
+                }
+            }
+            Err(why) => {
+                println!("# seed {seed}: {}\n{}", why.replace('\n', "\n# "), case.script(seed));
+                failed.push(seed);
+            }
+        }
+    }
+    let all = seeds.end - seeds.start;
+    println!(
+        "{all} queries: {} failed, {with_rows} with rows, {not_judged} not judged",
+        failed.len()
+    );
+    assert!(failed.is_empty(), "these seeds fail: {failed:?}");
+    if all >= 100 {
+        assert!(2 * with_rows >= all, "too many results are empty");
+        assert!(50 * not_judged <= all, "too many runs are not judged");
+    }
+}
+
+#[test]
+fn planted_bugs_give_other_tables_than_sqlite() {
+    use PlantedBug::{LonelyRowKept, RankForgetsOthers, RetractionIgnored};
+    for bug in [RetractionIgnored, LonelyRowKept, RankForgetsOthers] {
+        let differs = |seed: u64| {
+            let case = Case::new(seed);
+            let (_, published) = case.published(seed, vec![bug]).expect("it is a valid scenario");
+            published != case.expected().expect("it is a valid query")
+        };
+        assert!((0..400).any(differs), "{bug:?} changes no table");
+    }
+}
