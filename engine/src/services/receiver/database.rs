@@ -178,8 +178,12 @@ impl SinkDatabase {
         Frame::Inserted { id, rows: Arc::new(rows.collect()) }
     }
 
-    /// The log has a transaction that was prepared.
+    /// The log has a transaction that was prepared. It has it twice if it was rewritten before the
+    /// transaction's own frame was appended.
     pub(crate) fn restore(&mut self, id: TransactionId, rows: &[SinkRow]) {
+        if self.open.get(&id).is_some_and(|(_, is_prepared)| *is_prepared) {
+            return;
+        }
         self.insert(id, &[]);
         self.write(self.open[&id].0, rows);
         self.prepare(id);
