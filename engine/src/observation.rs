@@ -16,6 +16,7 @@ use stormglass_derive::{Facts, Words};
 use stormglass_sim::hash::Mixer;
 
 pub mod acking;
+pub mod detail;
 pub mod fact;
 pub mod files;
 pub mod growing;

@@ -15,6 +15,7 @@ use stormglass_sim::time::Span;
 use crate::cluster::{Cluster, ReplacementSettings};
 use crate::coordinator::rebalance::Tally;
 use crate::coordinator::schedule::Scheduler;
+use crate::event_time::progress::PartitionTime;
 use crate::message::{Credit, Deployment, Message, not_to, to};
 use crate::model::ids::{Attempt, Generation, TaskId};
 use crate::names::{Probe, Site};
@@ -170,6 +171,15 @@ impl Worker {
         let tasks = self.job.iter().flat_map(|job| &job.tasks);
         tasks.filter_map(|task| match &task.body.role {
             Role::Source(source) => Some((task.body.id, source.trees())),
+            _ => None,
+        })
+    }
+
+    /// Event time in the partitions of each source task.
+    pub fn source_times(&self) -> impl Iterator<Item = (TaskId, &[PartitionTime])> {
+        let tasks = self.job.iter().flat_map(|job| &job.tasks);
+        tasks.filter_map(|task| match &task.body.role {
+            Role::Source(source) => Some((task.body.id, source.times())),
             _ => None,
         })
     }

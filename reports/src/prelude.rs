@@ -71,11 +71,13 @@ pub use stormglass_engine::api::state::{
 };
 pub use stormglass_engine::api::stream::Declarer;
 pub use stormglass_engine::api::time::{Timer, WatermarkStrategy};
+pub use stormglass_engine::api::topology::{ReadRecord, WholeInput};
 pub use stormglass_engine::api::tuple::Tuple;
 pub use stormglass_engine::api::value::Value;
 pub use stormglass_engine::api::window::{
     AVERAGE, COLLECT, COUNT, DISTINCT, Evictor, SUM, SessionGap, Window, WindowTrigger,
 };
+pub use stormglass_scenarios::outcome::CheckKind;
 pub use stormglass_scenarios::rows::PublishedRow;
 pub use stormglass_scenarios::topologies::Registry;
 pub use stormglass_scenarios::topologies::topic::TopicSpout;

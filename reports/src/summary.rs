@@ -4,8 +4,9 @@
 use stormglass_engine::api::topology::Topology;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::{
-    Cause, ComponentFacts, DuplicateFacts, ErrorFacts, FaultOutcome, LateRecord, Quantiles,
-    ReopenedWindow, RunOutcome, SATURATED, Unjudged, Verdict, abort_name,
+    Cause, CheckKind, ComponentFacts, DEAD_LETTERS, DuplicateFacts, ErrorFacts, FaultOutcome,
+    LateRecord, Quantiles, ReopenedWindow, RunOutcome, SATURATED, Skipped, Unjudged, Verdict,
+    abort_name,
 };
 use stormglass_scenarios::places::Places;
 use stormglass_scenarios::plan::PlannedOperation;
@@ -23,8 +24,6 @@ mod tests;
 
 pub use recovery::PHASES;
 
-/// The sink that gets the rows that cannot be parsed.
-const DEAD_LETTERS: &str = "dead-letters";
 /// Columns of the table of components.
 pub(crate) const COMPONENTS: [(&str, Align); 7] = [
     ("name", Align::Left),
@@ -35,6 +34,10 @@ pub(crate) const COMPONENTS: [(&str, Align); 7] = [
     ("waiting", Align::Right),
     ("wait", Align::Right),
 ];
+/// Maximum number of late records that are listed.
+const MOST_LATE: usize = 3;
+/// The most milliseconds that a `Span` holds.
+const MOST_BEHIND: u64 = u64::MAX / 1_000_000;
 
 /// A run to be shown.
 #[derive(Clone, Copy, Debug)]
@@ -72,6 +75,7 @@ impl Report<'_> {
             self.restarts(),
             self.recoveries(),
             self.flow(),
+            self.checks(),
             rows::first(self),
             self.loaded(),
             spark::page(self),
@@ -90,12 +94,9 @@ impl Report<'_> {
             Verdict::Holds => {
                 let records = count(flow.records);
                 let claim = self.scenario.guarantee.name();
-                let found = match self.scenario.guarantee {
-                    Guarantee::ExactlyOnce => "all equal to the oracle",
-                    Guarantee::AtLeastOnce => "none lost",
-                    Guarantee::AtMostOnce => "none read twice",
-                };
-                (Style::Green, format!("{claim}, {records} records checked, {found}"))
+                let remarks: String = self.remarks().iter().map(|of| format!("; {of}")).collect();
+                let found = self.found();
+                (Style::Green, format!("{claim}, {records} records checked, {found}{remarks}"))
             }
             Verdict::Broken { violations } if self.misses() => {
                 let names = self.names();
@@ -111,6 +112,81 @@ impl Report<'_> {
             }
             Verdict::CouldNotJudge(unjudged) => (Style::Yellow, self.names().why(&unjudged.why)),
         }
+    }
+
+    /// The strongest statement that the checks of a run that holds have shown.
+    fn found(&self) -> &'static str {
+        let outcome = self.outcome;
+        match self.scenario.guarantee {
+            Guarantee::ExactlyOnce if !outcome.checked(CheckKind::NoLoss) => "none duplicated",
+            Guarantee::ExactlyOnce if self.outcome.uncompared().is_some() => {
+                "none lost or duplicated"
+            }
+            Guarantee::ExactlyOnce if outcome.checked(CheckKind::Outputs) => {
+                "all equal to the oracle"
+            }
+            Guarantee::ExactlyOnce if outcome.checked(CheckKind::WholeInput) => {
+                "the result is that of the whole input"
+            }
+            Guarantee::ExactlyOnce => "none lost or duplicated",
+            Guarantee::AtLeastOnce if outcome.duplicates.lost > 0 => {
+                "all processed, but state lost"
+            }
+            Guarantee::AtLeastOnce => "none lost",
+            Guarantee::AtMostOnce => "none read twice",
+        }
+    }
+
+    /// The limits of a verdict that holds, for its first line.
+    fn remarks(&self) -> Vec<String> {
+        let RunOutcome { flow, warnings, .. } = self.outcome;
+        let mut all = Vec::new();
+        let compared =
+            [CheckKind::Outputs, CheckKind::WholeInput].map(|of| self.outcome.checked(of));
+        if self.outcome.uncompared().is_some()
+            || compared == [false; 2] && self.scenario.guarantee == Guarantee::ExactlyOnce
+        {
+            all.push("the result was not compared".to_string());
+        }
+        all.extend((flow.late > 0).then(|| plural(flow.late, "late record")));
+        all.extend((!warnings.is_empty()).then(|| plural(warnings.len() as u64, "warning")));
+        all
+    }
+
+    /// The checks that ran, those that did not with their reasons, and the warnings, by labels.
+    pub fn checked(&self) -> Vec<(&'static str, String)> {
+        let (names, checks) = (self.names(), &self.outcome.checks);
+        let mut ran: Vec<&str> = Vec::new();
+        let mut skipped: Vec<(Vec<String>, &Skipped)> = Vec::new();
+        for facts in checks {
+            let Some(why) = &facts.skipped else {
+                ran.push(facts.check.name());
+                continue;
+            };
+            let name = match &facts.subject {
+                Some(subject) => format!("{} of {subject}", facts.check),
+                None => facts.check.to_string(),
+            };
+            match skipped.iter_mut().find(|(_, other)| *other == why) {
+                Some((all, _)) => all.push(name),
+                None => skipped.push((vec![name], why)),
+            }
+        }
+        ran.dedup();
+        let mut lines = Vec::new();
+        lines.extend((!ran.is_empty()).then(|| ("checked", ran.join(", "))));
+        for (at, (all, why)) in skipped.iter().enumerate() {
+            let label = if at == 0 { "not checked" } else { "" };
+            lines.push((label, format!("{}: {}", all.join(", "), names.skipped(why))));
+        }
+        lines.extend(self.outcome.warnings.iter().map(|of| ("warning", names.warning(of))));
+        lines
+    }
+
+    fn checks(&self) -> String {
+        let lines = self.checked();
+        let lines = lines.iter().map(|(label, text)| labelled(label, text, 2, 14, self.terminal));
+        self.heading("Checks") + &lines.collect::<String>()
     }
 
     /// Whether it fails by its thresholds alone.
@@ -307,27 +383,13 @@ impl Report<'_> {
                 count(flow.calm_lag)
             ),
         );
-        if flow.late > 0 {
-            line("late", format!("{} that came too late", plural(flow.late, "record")));
-        }
+        self.late(&mut line);
         let refused = &self.outcome.refused;
         if !refused.is_empty() {
             let all = plural(refused.values().sum(), "message");
             let by = refused.iter().map(|(fault, n)| format!("{} {fault}", count(*n)));
             let by = by.collect::<Vec<_>>().join(", ");
             line("refused", format!("{all} between workers ({by})"));
-        }
-        if let [LateRecord { component, record, time, watermark }, ..] = &self.outcome.late[..] {
-            let label = if flow.late > 0 { "" } else { "late" };
-            let behind = words::span(Span::millis(watermark.abs_diff(*time)));
-            line(
-                label,
-                format!(
-                    "{} in all; the first: {record} was {behind} behind the watermark of \
-                     `{component}`",
-                    plural(self.outcome.late.len() as u64, "late tuple")
-                ),
-            );
         }
         if let [first, ..] = &self.outcome.reopened[..] {
             let all = plural(self.outcome.reopened.len() as u64, "window");
@@ -368,12 +430,11 @@ impl Report<'_> {
             line("bottleneck", format!("{} (busy {share})", busiest.component));
         }
         for (at, error) in self.outcome.errors.iter().enumerate() {
-            let told = error.error.as_deref().unwrap_or("only with the state that it had");
-            let ErrorFacts { component, record, text, times, .. } = error;
+            let ErrorFacts { component, record, text, times, error } = error;
             line(
                 if at == 0 { "errors" } else { "" },
                 format!(
-                    "{component} fails on {record} ({text:?}), {}: {told}",
+                    "{component} fails on {record} ({text:?}), {}: {error}",
                     plural(*times, "time")
                 ),
             );
@@ -387,6 +448,28 @@ impl Report<'_> {
             line("provoked", nonzero(&self.outcome.rare_events));
         }
         lines
+    }
+
+    /// The number of late records, and the first of them.
+    fn late(&self, line: &mut impl FnMut(&'static str, String)) {
+        let RunOutcome { late, flow, .. } = self.outcome;
+        if late.is_empty() {
+            return;
+        }
+        let dropped = late.iter().filter(|of| of.dropped).map(|of| &of.record);
+        let fate = match dropped.collect::<std::collections::BTreeSet<_>>().len() as u64 {
+            0 => "joined with the partners that were left".to_string(),
+            all if all == flow.late => "dropped".to_string(),
+            some => format!("{} of them dropped", count(some)),
+        };
+        line("late", format!("{}, {fate}", plural(flow.late, "late record")));
+        for LateRecord { component, record, time, watermark, .. } in late.iter().take(MOST_LATE) {
+            let behind = words::span(Span::millis(watermark.abs_diff(*time).min(MOST_BEHIND)));
+            line("", format!("{record} was {behind} behind the watermark of `{component}`"));
+        }
+        if late.len() > MOST_LATE {
+            line("", "`--json` lists all of them".to_string());
+        }
     }
 
     fn useful_work(&self) -> String {

@@ -466,6 +466,11 @@ pub trait Context<P: Protocol> {
     fn show(&mut self, message: &P::Message) {
         let _ = message;
     }
+    /// Reports a value that does not fit into an observation, such as a text or a row. It is no
+    /// part of the run's digest, and no trigger can wait for it.
+    fn detail(&mut self, detail: &dyn core::any::Any) {
+        let _ = detail;
+    }
     /// Marks that a rare situation was reached.
     fn probe(&mut self, probe: P::Probe);
     /// Asks whether a rare event is to happen here. Every host but a test world answers no.

@@ -42,6 +42,10 @@ pub trait Watcher<P: Process> {
     fn shown(&mut self, at: Stamp, message: &MessageOf<P>) {
         let _ = (at, message);
     }
+    /// Sees a [detail](crate::node::Context::detail) that a process reports.
+    fn on_detail(&mut self, at: Stamp, detail: &dyn core::any::Any) {
+        let _ = (at, detail);
+    }
 }
 
 /// Shows observations in order, up to the first that is answered with [`Watch::Stop`]. Returns the

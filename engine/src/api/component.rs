@@ -16,7 +16,7 @@ use crate::api::cell::{Cell, Ttl};
 use crate::api::foreign::StateWrite;
 use crate::api::state::ValueState;
 use crate::api::stream::{DEFAULT_STREAM, Declarer, Fields, writes_to};
-use crate::api::time::{TimeDomain, Timer};
+use crate::api::time::{LateKind, TimeDomain, Timer};
 use crate::api::tuple::{MessageId, Tuple};
 use crate::api::value::Value;
 use crate::model::ids::{Root, TaskId};
@@ -26,6 +26,14 @@ use crate::planted::PlantedBug;
 /// same tuple comes again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ComponentError(pub String);
+
+impl ComponentError {
+    /// The error of a bolt that has called [`BoltContext::fail`] where that restarts the job.
+    #[cold]
+    pub fn failed() -> ComponentError {
+        ComponentError("it failed the tuple".into())
+    }
+}
 
 impl fmt::Display for ComponentError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -149,6 +157,9 @@ pub trait BoltContext: Collector {
     }
     /// The watermark of this task: tuples with a time up to it are late.
     fn watermark(&self) -> i64;
+    /// Reports a tuple that came too late: the run counts and lists it. A bolt with timers need not
+    /// call this for tuples that it emits on the stream [`LATE`](crate::api::window::LATE).
+    fn late(&mut self, _kind: LateKind, _time: i64, _values: &[Value]) {}
     /// Acks a tuple. Needed in bolts that declare
     /// [`Declarer::manual_ack`](crate::api::stream::Declarer::manual_ack); tuples of all others are
     /// acked when `execute` returns. Ignored if the tuple was acked or failed before, or if the job
@@ -232,8 +243,8 @@ pub trait Spout: SpoutClone + fmt::Debug + Send + Sync {
     /// Emits the tuples of one record.
     ///
     /// # Errors
-    /// An error restarts the worker, which then reads the record again: skip records that cannot be
-    /// parsed, or emit them on a stream of their own.
+    /// An error restarts the worker, which then reads the record again, so the run ends and names
+    /// the record. Skip records that cannot be parsed, or emit them on a stream of their own.
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome;
     /// The key that a producer would give a record with this text, if its order matters. Records of
     /// a file or a generator with the same key go to the same partition. By default there is none,

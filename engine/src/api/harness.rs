@@ -67,7 +67,7 @@ use crate::api::component::{Bolt, BoltContext, Collector, Outcome, Record, Spout
 use crate::api::java;
 use crate::api::state::ValueState;
 use crate::api::stream::{DEFAULT_STREAM, Declarer, Fields};
-use crate::api::time::{TimeDomain, Timer, WatermarkStrategy};
+use crate::api::time::{LateKind, LateTuple, TimeDomain, Timer, WatermarkStrategy};
 use crate::api::topology::{Component, ComponentKind, Grouping, Topology};
 use crate::api::tuple::{MessageId, Tuple};
 use crate::api::value::Value;
@@ -116,6 +116,7 @@ struct Said {
     emitted: Vec<Emitted>,
     acked: Vec<u64>,
     failed: Vec<u64>,
+    late: Vec<LateTuple>,
 }
 
 /// The state of a task at a moment, and its event time.
@@ -441,6 +442,10 @@ impl BoltContext for HarnessContext<'_> {
     }
     fn watermark(&self) -> i64 {
         self.watermark
+    }
+    fn late(&mut self, kind: LateKind, time: i64, values: &[Value]) {
+        let (bolt, watermark) = (self.component.name.clone(), self.watermark);
+        self.said.late.push(LateTuple { bolt, kind, time, watermark, values: values.to_vec() });
     }
     fn ack(&mut self, tuple: MessageId) {
         // Others are acked when they are executed.

@@ -122,3 +122,31 @@ pub struct Timing {
     /// Whether some of them may be in processing time.
     pub processing: bool,
 }
+
+/// The effect of lateness on a tuple, see
+/// [`BoltContext::late`](crate::api::component::BoltContext::late).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum LateKind {
+    /// The tuple was dropped, or emitted on the stream for late tuples.
+    Dropped,
+    /// The tuple was processed, but may have missed partners in a join.
+    Processed,
+    /// No further late tuple: a note on the results of one, for the topology's
+    /// [`WholeInput`](crate::api::topology::WholeInput).
+    Note,
+}
+
+/// A tuple that reached a bolt behind its watermark.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct LateTuple {
+    /// Name of the bolt.
+    pub bolt: smol_str::SmolStr,
+    /// The effect of its lateness.
+    pub kind: LateKind,
+    /// Event time of the tuple, or the last millisecond of its window.
+    pub time: i64,
+    /// The watermark of the bolt.
+    pub watermark: i64,
+    /// The values that the bolt has reported.
+    pub values: alloc::vec::Vec<Value>,
+}

@@ -55,11 +55,11 @@ use stormglass_sim::time::Span;
 use stormglass_sim::units::Size;
 
 use crate::api::cell::Cell;
-use crate::api::component::{Bolt, CustomStreamGrouping, Record, Spout};
+use crate::api::component::{Bolt, ComponentError, CustomStreamGrouping, Record, Spout};
 use crate::api::foreign::ForeignRead;
 use crate::api::keys::KeyGroups;
 use crate::api::stream::{Stream, TableAccess};
-use crate::api::time::Timing;
+use crate::api::time::{LateTuple, Timing};
 use crate::api::value::Value;
 use crate::model::ids::{ComponentId, Partition, Root, StreamId, TaskId};
 
@@ -225,6 +225,16 @@ impl Component {
     pub fn input(&self, from: ComponentId, stream: StreamId) -> Option<usize> {
         self.inputs.iter().position(|input| input.from == from && input.stream == stream)
     }
+    /// The error of a spout that makes watermarks and has emitted this value in place of a time.
+    #[cold]
+    pub fn no_event_time(&self, found: &Value) -> ComponentError {
+        let field = self.timing.source.map_or("", |(stream, field, _)| {
+            &self.streams[usize::from(stream.0)].fields.0[usize::from(field)]
+        });
+        ComponentError(alloc::format!(
+            "the record has no event time: `{field}` is {found}; give it a time, or leave it out"
+        ))
+    }
     /// Stream with this name.
     pub fn stream_id(&self, name: &str) -> Option<StreamId> {
         self.streams.iter().position(|s| s.name == name).map(|at| StreamId(at as u16))
@@ -232,7 +242,9 @@ impl Component {
 }
 
 /// Another way to compute what a topology publishes: from the whole input at once, not with its
-/// bolts. Its sink then publishes the changes of a table.
+/// bolts. The outputs of its sink are then taken as changes of a table.
+///
+/// A run is broken if the tables differ, or if one of these methods panics.
 pub trait WholeInput: fmt::Debug + Send + Sync {
     /// The row that an output of the sink changes, and by how much the number of such rows changes.
     fn change<'a>(&self, output: &'a [Value]) -> (i64, &'a [Value]);
@@ -240,8 +252,34 @@ pub trait WholeInput: fmt::Debug + Send + Sync {
     fn column_types(&self) -> Vec<String> {
         Vec::new()
     }
-    /// The rows of the table in the end. None if they depend on the order of records.
+    /// The rows of the table in the end. None if they cannot be known, for example because they
+    /// depend on the order of records; the report then says that they were not compared.
     fn rows(&self, input: &[ReadRecord<'_>]) -> Option<Vec<Vec<Value>>>;
+    /// As [`WholeInput::rows`], for checks that need the name of the sink or the late tuples.
+    ///
+    /// # Errors
+    /// The reason why the rows cannot be known, for the report.
+    fn table(&self, run: &WholeRun<'_>) -> Result<Vec<Vec<Value>>, String> {
+        self.rows(run.input).ok_or_else(|| "the topology's check returned no rows".to_string())
+    }
+    /// Names of the sinks whose tables it computes. If there are none, it is the sink `publish`,
+    /// or else the first by name of those that read a default stream.
+    fn sinks(&self) -> &[&str] {
+        &[]
+    }
+}
+
+/// The input of a finished run, for a [`WholeInput`].
+#[derive(Clone, Copy, Debug)]
+pub struct WholeRun<'a> {
+    /// Name of the sink whose table is wanted.
+    pub sink: &'a str,
+    /// All records, by spout, partition and offset.
+    pub input: &'a [ReadRecord<'a>],
+    /// Whether the records of each partition were read in order; not so from a queue.
+    pub in_order: bool,
+    /// The tuples that bolts have reported as late.
+    pub late: &'a [&'a LateTuple],
 }
 
 /// A record as a spout has read it.
@@ -253,7 +291,8 @@ pub struct ReadRecord<'a> {
     pub partition: Partition,
     /// The record.
     pub record: &'a Record,
-    /// The highest watermark of a bolt that received a tuple of the record.
+    /// The highest watermark of a bolt that received a tuple of the record. Without exactly-once
+    /// checkpoints it is known only of records that a bolt has reported as late.
     pub watermark: i64,
 }
 
@@ -349,6 +388,18 @@ impl Topology {
     pub fn whole_input(&self) -> Option<&dyn WholeInput> {
         self.whole_input.as_deref()
     }
+    /// Whether [`Topology::whole_input`] computes the table of a component.
+    pub fn is_computed(&self, sink: &Component) -> bool {
+        let Some(whole) = self.whole_input() else { return false };
+        if !whole.sinks().is_empty() {
+            return whole.sinks().contains(&sink.name.as_str());
+        }
+        let is_default = |of: &Input| self.component(of.from).default_stream == Some(of.stream);
+        let sinks = self.components.iter().filter(|of| matches!(of.kind, ComponentKind::Sink(_)));
+        let first =
+            sinks.min_by_key(|of| (of.name != "publish", !of.inputs.iter().any(is_default)));
+        first.is_some_and(|first| first.id == sink.id)
+    }
     /// Key groups of the task with this index, of `parallelism` tasks.
     pub fn key_groups(&self, index: u16, parallelism: u16) -> Range<u16> {
         let bound = |task: u32| {
@@ -359,14 +410,23 @@ impl Topology {
     /// Name of a partition: `p1`. If there are several topics it is counted within its own, and
     /// named with it: `payments/p0`.
     pub fn partition_name(&self, partition: Partition) -> String {
+        match self.topic_of(partition) {
+            (topic, number) if self.topics.len() > 1 => {
+                alloc::format!("{topic}/{}", Partition(number))
+            }
+            _ => partition.to_string(),
+        }
+    }
+    /// The topic of a partition, and the number of the partition within it.
+    pub fn topic_of(&self, partition: Partition) -> (&str, u16) {
         let mut number = partition.0;
-        for (topic, partitions) in self.topics.iter().filter(|_| self.topics.len() > 1) {
+        for (topic, partitions) in &self.topics {
             match number.checked_sub(*partitions) {
                 Some(rest) => number = rest,
-                None => return alloc::format!("{topic}/{}", Partition(number)),
+                None => return (topic, number),
             }
         }
-        partition.to_string()
+        ("input", partition.0)
     }
     /// Name of a record: its partition and its offset, such as `p1@7` or `payments/p0@7`.
     pub fn record_name(&self, root: Root) -> String {

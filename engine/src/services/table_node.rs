@@ -28,6 +28,7 @@ use crate::cluster::{Cluster, TableCluster};
 use crate::message::table::{TableCall, TableReply, TableRequest, TableRequestId};
 use crate::message::{Message, not_to};
 use crate::model::files::Replicas;
+use crate::observation::detail::Detail;
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 use crate::services::kept::KeptValue;
@@ -174,6 +175,12 @@ impl TableNode {
             TableRequest::Add(row, number, asked) if self.whole => {
                 // The network may duplicate a request.
                 if self.added.is_new((asker, *asked), cx.now()) {
+                    cx.detail(&Detail::Increment {
+                        request: (asker.0, asker.1, *asked),
+                        incarnation: cx.incarnation(),
+                        counter: *row,
+                        number: *number,
+                    });
                     self.add(asker, (*row, *number), table, cx);
                 }
             }

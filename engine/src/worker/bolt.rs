@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::{Instant, Span};
 
-use crate::api::component::{Bolt, Collector, FoundRow, Outcome};
+use crate::api::component::{Bolt, Collector, ComponentError, FoundRow, Outcome};
 use crate::api::stream::Stream;
 use crate::api::time::{TimeDomain, Timer};
 use crate::api::topology::{Component, Grouping};
@@ -96,16 +96,12 @@ impl BoltTask {
         cx.outbox.follow(Tree::NONE);
         while let Some((at, key)) = cx.next_processing_timer() {
             let timer = Timer { domain: TimeDomain::Processing, at, key: &key };
-            if self.bolt.timer(&timer, &mut cx).is_err() {
-                return failed(task, &mut cx);
-            }
+            self.bolt.timer(&timer, &mut cx).map_err(|error| cx.on_error(error))?;
         }
         for found in core::mem::take(&mut self.found) {
             let table = &*cluster.topology.component(found.table).name;
             let row = FoundRow { table, key: &found.key, values: found.values.as_deref() };
-            if self.bolt.found(&row, &mut cx).is_err() {
-                return failed(task, &mut cx);
-            }
+            self.bolt.found(&row, &mut cx).map_err(|error| cx.on_error(error))?;
         }
         env.tell();
         Ok(())
@@ -142,9 +138,8 @@ impl BoltTask {
                 for (head, values) in of_stream {
                     cx.found = rows.next().unwrap_or_default();
                     let mark = (from, Mark::of(&values[0]));
-                    if advance(&mut *self.bolt, clock, head, mark, &mut cx).is_err() {
-                        return failed(task, &mut cx);
-                    }
+                    advance(&mut *self.bolt, clock, head, mark, &mut cx)
+                        .map_err(|error| cx.on_error(error))?;
                 }
                 continue;
             }
@@ -169,7 +164,7 @@ impl BoltTask {
                     cx.env.note(Observation::Ended { task, generation, root, unused });
                 }
                 if outcome.is_err() || cx.has_failed() {
-                    return failed(task, &mut cx);
+                    return Err(cx.on_error(outcome.err().unwrap_or_else(ComponentError::failed)));
                 }
                 cx.executed(head, from);
             }
@@ -177,14 +172,6 @@ impl BoltTask {
         env.tell();
         Ok(())
     }
-}
-
-/// User code returned an error.
-#[cold]
-fn failed(task: TaskId, cx: &mut Emitter) -> Result<(), Failed> {
-    cx.env.note(Observation::TaskFailed { task, generation: cx.env.generation });
-    cx.env.tell();
-    Err(Failed)
 }
 
 /// Event time came from a task: calls the timers that it has reached, then passes it on. What they

@@ -7,22 +7,24 @@ use alloc::vec::Vec;
 use stormglass_sim::time::Instant;
 
 use super::held::HeldTuple;
-use super::links::Env;
+use super::links::{Env, Failed};
 use super::meter::outer_size;
 use super::outbox::Outbox;
 use super::table;
 use crate::api::cell::{Cell, CellKind, Ttl};
-use crate::api::component::{BoltContext, Collector, SpoutContext, TableUpdate};
+use crate::api::component::{BoltContext, Collector, ComponentError, SpoutContext, TableUpdate};
 use crate::api::state::ValueState;
 use crate::api::stream::DEFAULT_STREAM;
-use crate::api::time::{BEGINNING, TimeDomain};
+use crate::api::time::{BEGINNING, LateKind, LateTuple, TimeDomain};
 use crate::api::topology::Component;
 use crate::api::tuple::{Head, MessageId};
 use crate::api::value::Value;
+use crate::api::window::LATE;
 use crate::event_time::clock::{Clock, Mark};
 use crate::model::ids::{Child, ComponentId, Root, StreamId, TaskId, Tree};
 use crate::observation::Observation;
 use crate::observation::acking::Acking;
+use crate::observation::detail::Detail;
 use crate::planted::PlantedBug;
 use crate::recovery::stateful_bolts::acking::TreeVerdict;
 use crate::state::operator::OperatorState;
@@ -44,6 +46,10 @@ pub(crate) struct Emitter<'a, 'b, 'c> {
     /// since it was taken last.
     time: Option<(StreamId, u16)>,
     highest: Option<i64>,
+    /// The error of such a source, if it has emitted a tuple without a time.
+    pub(crate) untimed: Option<ComponentError>,
+    /// The input of the last report of a late tuple, and the number of earlier reports about it.
+    reported: Option<(Root, Child, u32)>,
     /// Whether acking follows tuples.
     follows: bool,
     /// The declared streams, one bit each; streams from 15 on share a bit.
@@ -118,6 +124,8 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
             watermark: BEGINNING,
             time,
             highest: None,
+            untimed: None,
+            reported: None,
             follows,
             remembered: None,
             found: &[],
@@ -288,7 +296,10 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         }
         self.input.used |= 1 << stream.0.min(15);
         if let Some((_, field)) = self.time.filter(|(of, _)| *of == stream) {
-            self.highest = self.highest.max(values[usize::from(field)].as_int());
+            match &values[usize::from(field)] {
+                Value::Int(time) => self.highest = self.highest.max(Some(*time)),
+                other => self.untimed = Some(self.component.no_event_time(other)),
+            }
         }
         match self.follows && self.outbox.is_unfollowed() {
             true => self.step_unfollowed(stream),
@@ -388,6 +399,17 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         self.streams & !(self.input.used & !self.input.unfollowed.0)
     }
 
+    /// Reports the error of a spout or bolt. The task ends.
+    #[cold]
+    pub(crate) fn on_error(&mut self, error: ComponentError) -> Failed {
+        let (task, generation) = (self.task, self.env.generation);
+        let in_callback = self.input.number == 0 && !self.component.inputs.is_empty();
+        self.env.cx.detail(&Detail::Error { task, in_callback, error });
+        self.env.note(Observation::TaskFailed { task, generation });
+        self.env.tell();
+        Failed
+    }
+
     /// Notes what the input's user code was answered to a question about time or chance.
     fn answered(&mut self, word: u64) {
         let (task, generation) = (self.task, self.env.generation);
@@ -412,7 +434,13 @@ impl Collector for Emitter<'_, '_, '_> {
         self.outbox.emit(StreamId(0), self.input.root, child, values, self.env);
     }
     fn emit_to(&mut self, stream: &str, values: &[Value]) {
-        self.emit_on(self.stream(stream), values);
+        let id = self.stream(stream);
+        self.emit_on(id, values);
+        if stream == LATE && self.component.timing.timers.is_some() {
+            let time = self.component.streams[usize::from(id.0)].fields.index_of("time");
+            let time = time.and_then(|at| values[at].as_int());
+            self.late(LateKind::Dropped, time.unwrap_or(BEGINNING), values);
+        }
     }
     fn emit_direct(&mut self, task: TaskId, stream: &str, values: &[Value]) {
         let stream = self.stream(stream);
@@ -522,6 +550,15 @@ impl BoltContext for Emitter<'_, '_, '_> {
     }
     fn watermark(&self) -> i64 {
         self.watermark
+    }
+    fn late(&mut self, kind: LateKind, time: i64, values: &[Value]) {
+        let input = (self.input.root, self.input.parent);
+        let earlier = self.reported.filter(|(root, child, _)| (*root, *child) == input);
+        let execution = (input.0, input.1, earlier.map_or(0, |(.., number)| number + 1));
+        self.reported = Some(execution);
+        let (bolt, watermark) = (self.component.name.clone(), self.watermark);
+        let tuple = LateTuple { bolt, kind, time, watermark, values: values.to_vec() };
+        self.env.cx.detail(&Detail::Late { task: self.task, execution, tuple });
     }
     fn ack(&mut self, tuple: MessageId) {
         let number = self.number_of(tuple);

@@ -17,7 +17,7 @@ use crate::api::component::{Record, Spout};
 use crate::api::topology::Component;
 use crate::api::value::Value;
 use crate::cluster::Recovery;
-use crate::event_time::progress::SourceProgress;
+use crate::event_time::progress::{PartitionTime, SourceProgress};
 use crate::message::Message;
 use crate::message::fetch::{Fetch, Records};
 use crate::model::checkpoint::Barrier;
@@ -468,12 +468,11 @@ impl Source {
         if unused != 0 {
             cx.env.note(Observation::Ended { task, generation, root, unused });
         }
-        if outcome.is_err() {
-            cx.env.note(Observation::TaskFailed { task, generation });
-            cx.env.tell();
-            return Err(Failed);
-        }
+        outcome.map_err(|error| cx.on_error(error))?;
         if let Some(time) = &mut self.time {
+            if let Some(error) = cx.untimed.take() {
+                return Err(cx.on_error(error));
+            }
             time.after(root, cx);
         }
         if let (Some(number), Some(tracker)) = (number, &mut self.tracker) {
@@ -554,6 +553,11 @@ impl Source {
     /// Number of trees that its acker has not seen the end of.
     pub(crate) fn trees(&self) -> u64 {
         self.tracker.as_ref().map_or(0, |tracker| tracker.acker.trees())
+    }
+
+    /// Event time in its partitions; none unless it makes watermarks.
+    pub(crate) fn times(&self) -> &[PartitionTime] {
+        self.time.as_ref().map_or(&[], |time| &time.progress.partitions)
     }
 
     /// Whether it reads no more in this generation, because the job was to end with a savepoint.

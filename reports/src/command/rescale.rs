@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use stormglass_scenarios::outcome::Verdict;
 use stormglass_scenarios::problem::Problem;
 use stormglass_scenarios::rows::RowRecording;
 use stormglass_scenarios::run::{Run, Setup};
@@ -11,6 +12,7 @@ use stormglass_scenarios::topologies::Registry;
 
 use super::run::{answer, note_panic, repeat, report};
 use crate::cli::{CommandResult, ExitStatus, RunArgs};
+use crate::summary::Report;
 use crate::{files, shell};
 
 /// Runs a scenario up to half of its input, and the rest from a savepoint.
@@ -36,16 +38,23 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
     let (one, topology) = (Arc::clone(&first.scenario), Arc::clone(&first.topology));
     let (outcome, savepoint) = Run::new(first).finish_with_savepoint();
     note_panic(&outcome);
-    let mut before = answer(&report(&one, &topology, &outcome, &again, args.timeline), false);
+    let before = report(&one, &topology, &outcome, &again, args.timeline);
     let Some(savepoint) = savepoint else {
-        let to = args.rescale.join(" ");
-        before.text += &format!(
-            "\n\nNot resumed with {to}: the job did not end with a savepoint.\nTry another seed: \
+        let mut answer = answer(&before, false);
+        if answer.exit == ExitStatus::Holds {
+            answer.exit = ExitStatus::CouldNotJudge;
+            answer
+                .text
+                .insert_str(0, "not judged: the job was not rescaled\n\nBefore the savepoint\n");
+        }
+        answer.text += &format!(
+            "\n\nNot resumed with {}: the job did not end with a savepoint.\nTry another seed: \
              --seed {}\n",
+            args.rescale.join(" "),
             args.seed.wrapping_add(1)
         );
-        args.outputs.write_rows(&outcome.rows, &mut before);
-        return Ok(before);
+        args.outputs.write_rows(&outcome.rows, &mut answer);
+        return Ok(answer);
     };
     let seed = args.seed;
     let mut second = Setup::from_savepoint(&Arc::new(rescaled), registry, seed, &savepoint)?;
@@ -56,10 +65,26 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
     let (two, topology) = (Arc::clone(&second.scenario), Arc::clone(&second.topology));
     let outcome = second.run();
     note_panic(&outcome);
-    let after = answer(&report(&two, &topology, &outcome, &again, args.timeline), false);
-    let exit = if before.exit == ExitStatus::Holds { after.exit } else { before.exit };
-    let text = format!("{}\n{}\n\n{}", before.text, between(&savepoint, args), after.text);
-    let mut answer = CommandResult::new(text, exit);
+    let after = report(&two, &topology, &outcome, &again, args.timeline);
+    // A broken half decides, then one that is not judged.
+    let weight = |half: &Report<'_>| match half.outcome.verdict {
+        Verdict::Holds => 0,
+        Verdict::CouldNotJudge(_) => 1,
+        Verdict::Broken { .. } => 2,
+    };
+    let (decisive, when) = match weight(&before) >= weight(&after) {
+        true if weight(&before) == 0 => (&after, "before and after"),
+        true => (&before, "before"),
+        false => (&after, "after"),
+    };
+    let text = format!(
+        "{}: {when} the savepoint\n\n{}\n{}\n\n{}",
+        decisive.terminal.text(decisive.sentence().0, decisive.verdict()),
+        before.page(),
+        between(&savepoint, args),
+        after.page()
+    );
+    let mut answer = CommandResult::new(text, ExitStatus::of(&decisive.outcome.verdict));
     args.outputs.write_rows(&outcome.rows, &mut answer);
     Ok(answer)
 }

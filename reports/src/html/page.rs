@@ -45,12 +45,13 @@ pub fn page(report: &Report<'_>) -> String {
         header(report),
         tiles(report),
         violations(report),
+        labelled("checks", "Checks", &report.checked()),
         stage(&data),
         faults(report, chronicle),
         recoveries(report),
         restarts(report),
         checkpoints(report, chronicle),
-        went_through(report),
+        labelled("flow", "Throughput and latency", &report.went_through()),
         components(report),
         plan(report),
     ];
@@ -399,9 +400,9 @@ fn by_task(of: &ComponentFacts) -> String {
     format!("<span class=\"strip\">{}</span>", blocks.collect::<String>())
 }
 
-fn went_through(report: &Report<'_>) -> String {
-    let rows: Vec<String> = report
-        .went_through()
+/// A table of lines with labels.
+fn labelled(id: &str, title: &str, lines: &[(&'static str, String)]) -> String {
+    let rows: Vec<String> = lines
         .iter()
         .map(|(label, text)| {
             format!(
@@ -410,7 +411,7 @@ fn went_through(report: &Report<'_>) -> String {
             )
         })
         .collect();
-    table("flow", "Throughput and latency", "", &["", ""], &rows)
+    table(id, title, "", &["", ""], &rows)
 }
 
 fn plan(report: &Report<'_>) -> String {

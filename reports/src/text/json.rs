@@ -3,7 +3,7 @@
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use stormglass_scenarios::checkers::finding::{Finding, Violation, Witness};
-use stormglass_scenarios::outcome::{RunOutcome, Verdict, Why};
+use stormglass_scenarios::outcome::{CheckFacts, RunOutcome, Verdict, Warning, Why};
 
 use crate::facts;
 use crate::words::Names;
@@ -13,6 +13,9 @@ use crate::words::Names;
 pub struct Judged<'a> {
     /// Who broke an invariant, and what was found.
     verdict: Value,
+    /// The checks that ran, and those that did not with their reasons.
+    checks: Vec<Value>,
+    warnings: Vec<Value>,
     /// The component that limits the throughput, if one has much to do.
     #[serde(skip_serializing_if = "Option::is_none")]
     bottleneck: Option<Value>,
@@ -26,8 +29,30 @@ impl<'a> Judged<'a> {
         let bottleneck = outcome.bottleneck();
         let bottleneck =
             bottleneck.map(|of| json!({ "component": of.component, "busy_ppm": of.busiest }));
-        Judged { verdict: verdict(&outcome.verdict, names), bottleneck, outcome }
+        Judged {
+            verdict: verdict(&outcome.verdict, names),
+            checks: outcome.checks.iter().map(|of| check(of, names)).collect(),
+            warnings: outcome.warnings.iter().map(|of| warning(of, names)).collect(),
+            bottleneck,
+            outcome,
+        }
     }
+}
+
+fn check(facts: &CheckFacts, names: &Names<'_>) -> Value {
+    let mut value = json!({ "check": facts.check.name(), "ran": facts.skipped.is_none() });
+    if let Some(subject) = &facts.subject {
+        value["subject"] = json!(subject);
+    }
+    if let Some(why) = &facts.skipped {
+        value["reason"] = json!(why.name());
+        value["why"] = json!(names.skipped(why));
+    }
+    value
+}
+
+fn warning(warning: &Warning, names: &Names<'_>) -> Value {
+    json!({ "warning": warning.name(), "sentence": names.warning(warning) })
 }
 
 fn verdict(verdict: &Verdict, names: &Names<'_>) -> Value {

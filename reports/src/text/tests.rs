@@ -18,7 +18,7 @@ use stormglass_scenarios::checkers::finding::{
     RaftFinding as R, RegisterCall, StateRow, TupleId, UserText, Whose, Witness, Written,
 };
 use stormglass_scenarios::checkers::pending::{Failing, Obstacle, Pending, Standstill, Still};
-use stormglass_scenarios::outcome::Why;
+use stormglass_scenarios::outcome::{Skipped, Warning, Why};
 use stormglass_scenarios::places::Places;
 use stormglass_scenarios::scenario::{Amount, Role, Scenario, Threshold};
 use stormglass_scenarios::topic::TopicFacts;
@@ -293,6 +293,11 @@ fn every_finding_has_its_sentence() {
         F::Unfinished { what: Standstill { after, pending, failing, obstacle: None } },
         F::Panicked { message: error(), event: 123, seed: 7, executing: Some((task, root)) },
         F::Panicked { message: error(), event: 123, seed: 7, executing: None },
+        F::CheckPanicked {
+            check: Name("the `whole_input` check of publish".to_string()),
+            message: error(),
+            seed: 7,
+        },
         F::RowsDiffer {
             sink: Name("publish".to_string()),
             file: Name("counts.jsonl".to_string()),
@@ -460,6 +465,8 @@ fn every_reason_has_its_sentence() {
         Why::RequestsLimited { requests: 5, per: Span::secs(1) },
         Why::CheckpointsTooSlow { timeout, rate: 2_900_000 },
         Why::StateTooLarge { most: 5 * 1024 * 1024 },
+        Why::EventLimit { limit: 1_000_000, task: Some(task) },
+        Why::MemoryLimit { limit: 1_000_000, task: None },
         unfinished(Pending::Acknowledgements { partition, done: 9, records: 250 }, None),
         unfinished(Pending::Committed { partition, committed: 9, records: 250 }, None),
         unfinished(Pending::Waiting { batches: 1 }, None),
@@ -478,7 +485,16 @@ fn every_reason_has_its_sentence() {
         Why::OutputsExpired { outputs, outage, timeout, enough: None },
         Why::RecordsGone { first: root, last: Root(9), retention: Some(Span::secs(3)) },
         Why::RecordsGone { first: root, last: Root(9), retention: None },
-        Why::RecordFails { root, component, times: 31, error },
+        Why::RecordFails {
+            root,
+            component,
+            topic: Name("input".to_string()),
+            partition: 0,
+            offset: 7,
+            text: UserText("%&!".to_string()),
+            error: error.clone(),
+        },
+        Why::BoltFails { component, error },
         Why::JobFailed { failures: 4, strategy: Name("fixed-delay".to_string()), last },
         Why::UpstreamFailed {
             scenario: Name("page-views".to_string()),
@@ -539,4 +555,64 @@ fn a_topic_says_what_its_readers_miss_or_see_twice_or_late() {
         compacted: 2_500,
     };
     insta::assert_snapshot!(topic(&facts).join("\n"));
+}
+
+#[test]
+fn every_skipped_check_and_every_warning_has_its_sentence() {
+    let cluster = Cluster::new();
+    let [spout, bolt, sink] = ["words", "count", "publish"].map(|name| cluster.component(name));
+    let name = |text: &str| Name(text.to_string());
+    let skipped = [
+        Skipped::NotClaimed { guarantee: name("at-least-once") },
+        Skipped::NoOracle,
+        Skipped::StateNotObserved,
+        Skipped::NotRepeated,
+        Skipped::NeedsCheckpoints,
+        Skipped::AfterViolation,
+        Skipped::CheckpointsLost,
+        Skipped::Unfinished,
+        Skipped::CutShort,
+        Skipped::AlreadyDecided,
+        Skipped::Endless,
+        Skipped::Reopened,
+        Skipped::Overtaken,
+        Skipped::UsesClock,
+        Skipped::FailsInOtherOrder { error: UserText("too large".to_string()) },
+        Skipped::Compacted,
+        Skipped::EffectsRepeated { restarts: 1, replayed: 1_200 },
+        Skipped::NoReference,
+        Skipped::Abstained { reason: UserText("the check's own words".to_string()) },
+        Skipped::NoSample,
+        Skipped::Undecided,
+    ];
+    assert_all(Skipped::NAMES, skipped.iter().map(Skipped::name));
+    let (time, partition, newest) = (Span::secs(40), 2, Some(name("2026-01-01 00:00:00.000")));
+    let warnings = [
+        Warning::NothingPublished { sink, records: 300 },
+        Warning::WatermarkStood {
+            bolt,
+            time,
+            spout,
+            topic: name("rates"),
+            partition,
+            newest,
+            idles: false,
+        },
+        Warning::WatermarkStands {
+            bolt,
+            waiting: 300,
+            spout,
+            topic: name("rates"),
+            partition,
+            newest: None,
+            idles: true,
+        },
+        Warning::BugNotReached { bug: name("zombie-accepted") },
+        Warning::BugNotNoticed { bug: name("zombie-accepted"), times: 2 },
+    ];
+    assert_all(Warning::NAMES, warnings.iter().map(Warning::name));
+    let names = cluster.names();
+    let skipped = skipped.iter().map(|why| format!("{}: {}\n", why.name(), names.skipped(why)));
+    let warnings = warnings.iter().map(|of| format!("{}: {}\n", of.name(), names.warning(of)));
+    insta::assert_snapshot!(skipped.chain(warnings).collect::<String>());
 }

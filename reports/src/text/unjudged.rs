@@ -3,7 +3,7 @@
 use stormglass_engine::observation::{AbortReason, Suspicion};
 use stormglass_scenarios::budget::{Destroyed, Proof, quorum};
 use stormglass_scenarios::checkers::pending::{Failing, Obstacle, Pending, Standstill, Still};
-use stormglass_scenarios::outcome::Why;
+use stormglass_scenarios::outcome::{Skipped, Warning, Why};
 use stormglass_scenarios::scenario::Role;
 use stormglass_sim::fault::DamageKind;
 
@@ -35,6 +35,18 @@ impl Names<'_> {
             }
             _ => text,
         }
+    }
+
+    /// Why a check did not run.
+    pub fn skipped(&self, why: &Skipped) -> String {
+        let (template, facts) = why.told();
+        self.fill(template, &facts, None)
+    }
+
+    /// A warning about the job.
+    pub fn warning(&self, warning: &Warning) -> String {
+        let (template, facts) = warning.told();
+        self.fill(template, &facts, None)
     }
 
     /// A run that did not finish.

@@ -20,4 +20,5 @@ mod shrinking;
 mod signals;
 mod sweeps;
 mod traces;
+mod verdict;
 mod wording;

@@ -9,7 +9,7 @@
 //! `messages`, `databases`, `tables`, `table_updates`, `growing_files`, `wire`, `poison_input`, and
 //! `excuses` (what faults destroyed for good). [`recovery`] has the checker halves of the recovery
 //! mechanisms, which follow the records; `evaluation` is how they run a topology themselves, and
-//! `marks` how they count.
+//! `marks` how they count. `late` lists the tuples that came too late.
 //!
 //! To add a checker, implement `Checker` in a file of its own and add a line to the list below.
 
@@ -18,11 +18,13 @@ use std::sync::Arc;
 use stormglass_engine::model::ids::CheckpointId;
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
+use stormglass_engine::observation::detail::Detail;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
 use crate::budget::Proof;
-use crate::outcome::{ErrorFacts, Unjudged, Why};
+use crate::outcome::{CheckFacts, CheckKind, ErrorFacts, LateRecord, Skipped, Unjudged, Why};
+use crate::plan::PlannedAction;
 
 mod activity;
 mod available;
@@ -37,6 +39,7 @@ pub(crate) mod files;
 pub mod finding;
 mod following;
 mod growing_files;
+mod late;
 mod linear;
 mod marks;
 mod members;
@@ -60,10 +63,12 @@ mod tests;
 mod tolerance;
 mod wire;
 
-use checker::{Checker, Conditions, Findings, Look, Seen};
+use checker::{Checker, Conditions, Findings, Inflicted, Look, Seen};
 use evaluation::dataflow::Dataflow;
+use evaluation::whole_input::{RunEnd, WholeInputCheck};
 use files::{FileLook, Files};
 use finding::{Finding, Subject, Violation, Witness};
+use late::{Late, LateReports};
 use pending::{Pending, Standstill};
 use recovery::Recovery;
 use recovery::barriers::snapshot::CheckerSnapshot;
@@ -98,6 +103,12 @@ macro_rules! checkers {
             }
             fn looked(&mut self, look: &Look<'_>, findings: &mut Findings) {
                 $(self.$name.looked(look, findings);)+
+            }
+            fn on_detail(&mut self, node: NodeId, detail: &Detail) {
+                $(self.$name.on_detail(node, detail);)+
+            }
+            fn on_fault(&mut self, inflicted: &Inflicted) {
+                $(self.$name.on_fault(inflicted);)+
             }
             fn finish(&mut self, findings: &mut Findings) {
                 $(self.$name.finish(findings);)+
@@ -142,14 +153,17 @@ checkers! {
 /// All checkers of one run.
 #[derive(Clone, Debug)]
 pub(crate) struct Checkers {
-    dataflow: Arc<Dataflow>,
+    pub(crate) dataflow: Arc<Dataflow>,
     common: Common,
     pub(crate) recovery: Recovery,
+    whole_input: WholeInputCheck,
+    late: LateReports,
+    inflicted: Inflicted,
     findings: Findings,
     /// What was missing at the end, though nothing more could be done.
     stuck: Option<Standstill>,
     /// Why the input kept the run from finishing, if that was proved.
-    excused: Option<Why>,
+    excused: Option<Unjudged>,
 }
 
 impl Checkers {
@@ -159,6 +173,9 @@ impl Checkers {
             dataflow: Arc::clone(&run.dataflow),
             common: Common::new(run),
             recovery: Recovery::new(run),
+            whole_input: WholeInputCheck::new(run),
+            late: LateReports::default(),
+            inflicted: Inflicted { clock_ppm: run.clock_ppm, ..Inflicted::default() },
             findings: Findings::default(),
             stuck: None,
             excused: None,
@@ -241,6 +258,29 @@ impl Checkers {
         self.recovery.observed(&mut seen);
     }
 
+    /// Takes note of a report that does not fit into an observation.
+    pub(crate) fn on_detail(&mut self, node: NodeId, detail: &Detail) {
+        match detail {
+            // An oracle stops only when the run is broken or not judged.
+            Detail::Late { .. } if self.recovery.evaluated().is_some() => {}
+            Detail::Late { task, execution, tuple } => self.late.add(*task, *execution, tuple),
+            _ => self.common.on_detail(node, detail),
+        }
+    }
+
+    /// A fault strikes.
+    pub(crate) fn on_fault(&mut self, action: &PlannedAction) {
+        let mut inflicted = self.inflicted;
+        inflicted.add(action);
+        self.inflict(inflicted);
+    }
+
+    fn inflict(&mut self, inflicted: Inflicted) {
+        self.inflicted = inflicted;
+        self.common.on_fault(&inflicted);
+        self.recovery.on_fault(&inflicted);
+    }
+
     /// Takes note of a look at the world.
     pub(crate) fn looked(&mut self, look: &Look<'_>) {
         self.findings.now = look.now;
@@ -270,10 +310,39 @@ impl Checkers {
             self.recovery.abandoned(at, self.findings.now);
         }
         self.common.finish(&mut self.findings);
-        if self.is_complete() && self.given_up().is_none() {
-            self.common.databases.complete(&mut self.findings);
-        }
+        let is_complete = self.is_complete() && self.recovery.has_finished();
+        self.common.databases.compare(is_complete && self.given_up().is_none(), &mut self.findings);
         self.recovery.finish(&mut self.findings);
+        let undecided = self.common.undecided().map(|_| Skipped::Undecided);
+        self.findings.note(CheckKind::Cluster, undecided.map_or(Ok(()), Err));
+    }
+
+    /// The end of the run: compares the tables of sinks with those of the whole input.
+    pub(crate) fn compare_tables(&mut self, end: &RunEnd<'_>) {
+        let late = self.recovery.evaluated().map_or(&self.late.all[..], |of| of.late);
+        self.whole_input.finish((&*self.recovery, late), end, &mut self.findings);
+    }
+
+    /// The checks that ran, and those that did not.
+    pub(crate) fn checks(&self) -> Vec<CheckFacts> {
+        if !self.findings.checks.is_empty() {
+            return self.findings.checks.clone();
+        }
+        let always =
+            [CheckKind::NoLoss, CheckKind::NoDuplicate, CheckKind::State, CheckKind::Outputs];
+        let all = always.into_iter().chain([CheckKind::WholeInput, CheckKind::Cluster]);
+        all.map(|check| CheckFacts::new(check, Err(Skipped::CutShort))).collect()
+    }
+
+    /// The records that came too late for a bolt, and the number of different ones.
+    pub(crate) fn late(&self) -> (Vec<LateRecord>, u64) {
+        let all: &[Late] = self.recovery.evaluated().map_or(&self.late.all, |of| of.late);
+        late::records(all, |root| self.dataflow.topology.record_name(root))
+    }
+
+    /// Whether the job has an error that ends the run at once.
+    pub(crate) fn has_fatal_error(&self) -> bool {
+        self.common.poison_input.fatal().is_some()
     }
 
     /// The first violation of each invariant, in the order of discovery.
@@ -289,7 +358,12 @@ impl Checkers {
 
     /// When the job gave up or was killed, if it did or was: nothing will complete it.
     pub(crate) fn given_up(&self) -> Option<Instant> {
-        self.common.delays.given_up().map(|(at, _)| *at).or(self.killed())
+        self.failure().map(|(at, _)| *at).or(self.killed())
+    }
+
+    /// When and why the job failed for good.
+    fn failure(&self) -> Option<&(Instant, Why)> {
+        self.common.delays.given_up().or(self.common.poison_input.fatal())
     }
 
     /// When the topology was killed, if it was.
@@ -358,7 +432,7 @@ impl Checkers {
         if let Some(why) = self.common.undecided() {
             return Some(Unjudged::undecided(why.clone()));
         }
-        if let Some((_, why)) = self.common.delays.given_up() {
+        if let Some((_, why)) = self.failure() {
             return Some(Unjudged::failed(why.clone()));
         }
         if self.stuck.is_some() && self.common.activity.is_inactive() {
@@ -373,6 +447,6 @@ impl Checkers {
         });
         let first = first.or_else(|| self.recovery.lost_outputs());
         let first = first.map(|(why, proof)| Unjudged::beyond(why, vec![proof]));
-        first.or_else(|| self.excused.clone().map(|why| Unjudged::beyond(why, Vec::new())))
+        first.or_else(|| self.excused.clone())
     }
 }

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::{Component, ComponentKind, Input, Topology};
-use stormglass_engine::api::window::LATE;
+use stormglass_engine::api::topology::{Component, ComponentKind, Topology};
 use stormglass_engine::model::checkpoint::CheckpointKind;
 use stormglass_engine::model::ids::{CheckpointId, Child, Generation, Partition, Root, TaskId};
 use stormglass_engine::model::log::InputLog;
@@ -30,6 +29,7 @@ use crate::scenario::Scenario;
 use crate::units::Between;
 
 mod detection;
+pub(crate) mod event_times;
 mod histogram;
 mod leaders;
 mod load;
@@ -592,7 +592,7 @@ impl Metrics {
         self.detection.facts()
     }
 
-    pub(crate) fn flow_facts(&self, kernel_events: u64) -> FlowFacts {
+    pub(crate) fn flow_facts(&self, kernel_events: u64, late: u64) -> FlowFacts {
         let new = self.furthest.iter().sum::<u64>() - self.inherited;
         // As many spouts may read a record.
         let records = new * self.log.len() / self.to_read.max(1);
@@ -607,19 +607,9 @@ impl Metrics {
             latency: self.latency.quantiles(),
             calm_lag: self.calm_lag.unwrap_or(0),
             max_lag: self.max_lag,
-            late: self.late(),
+            late,
             kernel_events,
         }
-    }
-
-    /// Outputs of sinks that read only what windows say is late.
-    fn late(&self) -> u64 {
-        let is_late = |input: &Input| {
-            let from = self.topology.component(input.from);
-            from.timing.timers.is_some() && from.streams[usize::from(input.stream.0)].name == LATE
-        };
-        let sinks = self.sinks().filter(|sink| sink.inputs.iter().all(is_late));
-        sinks.map(|sink| self.published[usize::from(sink.id.0)]).sum()
     }
 
     /// Visible outputs by sink component.

@@ -433,6 +433,15 @@ impl Watcher<Node> for RunObserver {
         Watch::Continue
     }
 
+    fn on_detail(&mut self, at: Stamp, detail: &dyn std::any::Any) {
+        if let Some(other) = self.other(at.node) {
+            return other.on_detail(at, detail);
+        }
+        if let Some(detail) = detail.downcast_ref() {
+            self.checkers.on_detail(at.node, detail);
+        }
+    }
+
     fn shown(&mut self, at: Stamp, message: &Message) {
         if let Some(other) = self.other(at.node) {
             return other.shown(at, message);
@@ -529,7 +538,9 @@ impl RunObserver {
         }
         let may_fire = self.count == self.next_any || may_enter;
         match if may_fire { self.fire(at, observation, false) } else { Watch::Continue } {
-            Watch::Continue if !self.durable.is_empty() => Watch::Yield,
+            Watch::Continue if !self.durable.is_empty() || self.checkers.has_fatal_error() => {
+                Watch::Yield
+            }
             answer => answer,
         }
     }

@@ -25,15 +25,20 @@ use crate::scenario::{Moment, ProtocolRole};
 use crate::topic::TopicFacts;
 use crate::units::names;
 
+mod checks;
 mod recovery;
 mod thresholds;
 
+pub use checks::{CheckFacts, CheckKind, Skipped, Warning};
 pub use recovery::{RecoveryFacts, RecoveryTime, RestartFacts, RestartReason};
 
 pub use crate::scenario::UnknownRecovery;
 
 /// From this share of the time on, in millionths, a task has much to do.
 pub const SATURATED: u64 = 500_000;
+
+/// Name of the sink that gets the records that cannot be parsed.
+pub const DEAD_LETTERS: &str = "dead-letters";
 
 /// One run, judged.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -53,6 +58,12 @@ pub struct RunOutcome {
     /// The verdict. `reports` adds it to JSON, with its sentences.
     #[serde(skip)]
     pub verdict: Verdict,
+    /// The checks that ran, and those that did not. `reports` adds them and the warnings to JSON.
+    #[serde(skip)]
+    pub checks: Vec<CheckFacts>,
+    /// Warnings about the job.
+    #[serde(skip)]
+    pub warnings: Vec<Warning>,
     /// The digest of the whole run.
     #[serde(serialize_with = "as_text")]
     pub digest: Digest,
@@ -94,7 +105,7 @@ pub struct RunOutcome {
     /// Windows that opened again after a restart, for event time is no part of checkpoints.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reopened: Vec<ReopenedWindow>,
-    /// Tuples that came too late for a window, in the order in which it found out.
+    /// Records that came too late for a bolt, each once per bolt, in the order of discovery.
     pub late: Vec<LateRecord>,
     /// Who led the metadata, and how its clients fared.
     pub leaders: LeaderFacts,
@@ -250,11 +261,14 @@ named! {
     RecordsGone { first: Root, last: Root, retention: Option<Span> } = "records-gone":
         "the broker dropped {first} to {last} {retention:after their retention of =|because a \
         fault made it do so}, before a completed checkpoint covered them",
-    /// User code fails on a record every time, also in the oracle.
-    RecordFails { root: Root, component: ComponentId, times: u64, error: UserText }
-        = "record-fails":
-        "{component} fails on {root} every time: {times:time} in the engine, and in the oracle, \
-        too ({error})",
+    /// User code fails on a record, also outside of the engine.
+    RecordFails { root: Root, component: ComponentId, topic: Name, partition: u16, offset: u64,
+        text: UserText, error: UserText } = "record-fails":
+        "{component} fails on the record at offset {offset} of partition {partition} of topic \
+        {topic}, \"{text}\": {error}",
+    /// A bolt fails with the same error after each restart, in a timer or on the results of one.
+    BoltFails { component: ComponentId, error: UserText } = "bolt-fails":
+        "{component} fails again after each restart: {error}",
     /// The job failed more often than its restart strategy allows; the last failure.
     JobFailed { failures: u64, strategy: Name, last: Witness } = "job-failed",
     /// The scenario that publishes the input did not hold.
@@ -279,7 +293,7 @@ names! {
     Undecided = "undecided",
     /// More work than the cluster can do.
     Overloaded = "overloaded",
-    /// The job gave up, as its restart strategy says.
+    /// The job gave up, as its restart strategy says, or its code fails every time.
     JobFailed = "job-failed",
     /// The run reached its limit on events or memory.
     LimitReached = "limit-reached",
@@ -420,8 +434,8 @@ pub struct ErrorFacts {
     pub record: String,
     /// Its text, as far as it goes.
     pub text: String,
-    /// What the component says of it; none if it fails only with the state that it had.
-    pub error: Option<String>,
+    /// The error that the component returned last.
+    pub error: String,
     /// How often it failed.
     pub times: u64,
 }
@@ -439,14 +453,16 @@ pub struct ReopenedWindow {
     pub time: i64,
 }
 
-/// A tuple that came too late: the windows of its time were closed.
+/// A record that reached a bolt behind its watermark.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct LateRecord {
     /// The component that found it late.
     pub component: String,
     /// The record that it is from.
     pub record: String,
-    /// Its event time, in milliseconds since 1970.
+    /// Whether it was dropped or set aside. Otherwise it was joined, but may have missed partners.
+    pub dropped: bool,
+    /// Event time in milliseconds since 1970; in a window of SQL, that of the window.
     #[serde(rename = "time_ms")]
     pub time: i64,
     /// The watermark that it met.
@@ -515,7 +531,7 @@ pub struct FlowFacts {
     pub calm_lag: u64,
     /// The largest lag.
     pub max_lag: u64,
-    /// Tuples that came too late for their windows and were published by a sink of their own.
+    /// Records that came too late for a bolt; each counts once.
     pub late: u64,
     /// Kernel events of the simulated world.
     pub kernel_events: u64,

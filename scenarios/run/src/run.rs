@@ -35,6 +35,7 @@ use crate::checkers::pending::Standstill;
 use crate::checkers::tables::patience;
 use crate::generate;
 use crate::input::{self, Loader};
+use crate::metrics::event_times::EventTimes;
 use crate::metrics::{Load, Measuring, SAMPLE};
 use crate::observer::{Fired, RunObserver, TriggerContext};
 use crate::outcome::{FaultOutcome, InputFacts, RunOutcome, Unjudged, Verdict, Why};
@@ -62,6 +63,7 @@ mod strike;
 mod submitted;
 mod tables;
 mod upstream;
+mod warnings;
 
 use effects::{Endings, FaultState, Later};
 use limits::Limits;
@@ -292,6 +294,8 @@ pub struct Run {
     hits: u64,
     /// What was seen of its tasks and machines.
     load: Load,
+    /// Event time in the partitions of the input.
+    event_times: EventTimes,
     /// What it has to do is more than it can do.
     overload: Option<Why>,
     /// Whether it is over, as the driver saw it when it last had something to do.
@@ -398,6 +402,7 @@ impl Run {
             come: (0, Instant::ZERO),
             hits: 0,
             load: Load::default(),
+            event_times: EventTimes::default(),
             overload: None,
             measuring: Measuring::Off,
             // Nothing could be said of what it makes of a wrong input.
@@ -525,22 +530,32 @@ impl Run {
     /// Judges a run that has come to its end, or panicked.
     fn ended(mut self, panicked: Option<Panic>) -> (RunOutcome, Option<Arc<Savepoint>>) {
         let panic = panicked.map(|payload| self.panic_violation(&*payload));
-        let outcome = match panic {
+        let known = |run: &Run| run.world.watcher().checkers.violations().to_vec();
+        let judged = match panic {
             // The world has stopped within a handler: the checks of the end would raise alarms.
-            None if self.world.exceeded().is_some() => {
-                self.outcome(self.world.watcher().checkers.violations().to_vec())
-            }
-            None => {
-                let mut outcome = self.judge();
-                self.judge_submitted(&mut outcome);
-                outcome
-            }
-            Some(panic) => {
-                let known = self.world.watcher().checkers.violations().iter().cloned();
-                self.outcome([panic].into_iter().chain(known).collect())
-            }
+            None if self.world.exceeded().is_some() => Ok(self.outcome(known(&self))),
+            None => self.judge_all(),
+            Some(panic) => Err(Box::new(panic)),
         };
+        let outcome =
+            judged.unwrap_or_else(|panic| self.outcome([vec![*panic], known(&self)].concat()));
         (outcome, self.savepoint())
+    }
+
+    /// Judges all topologies. The last checks run their code once more, which may panic.
+    fn judge_all(&mut self) -> Result<RunOutcome, Box<Violation>> {
+        let judged = catch_unwind(AssertUnwindSafe(|| {
+            let mut outcome = self.judge();
+            self.judge_submitted(&mut outcome);
+            outcome
+        }));
+        judged.map_err(|payload| {
+            let check = Called("a check at the end of the run".to_string());
+            let (message, seed) = (UserText::of_panic(&*payload), self.setup.plan.seed);
+            let finding = Finding::CheckPanicked { check, message, seed };
+            let (at, events) = (self.world.now(), Vec::new());
+            Box::new(Violation { subject: Subject::Cluster, finding, at, events })
+        })
     }
 
     /// Judges its topology at the end.
@@ -561,7 +576,9 @@ impl Run {
         if self.complete_at.is_some() {
             self.look_at_rows();
         }
+        self.look_at_watermarks();
         self.world.watcher_mut().checkers.finish();
+        self.compare_with_whole_input();
         self.outcome(self.world.watcher().checkers.violations().to_vec())
     }
 
@@ -577,7 +594,7 @@ impl Run {
             return false;
         }
         if let Some(at) = self.world.watcher().checkers.given_up() {
-            return now >= at + self.aftermath();
+            return observer.checkers.has_fatal_error() || now >= at + self.aftermath();
         }
         let quiet = self.timed.is_empty() && self.later.is_empty();
         if let Some(complete) = self.complete_at {
@@ -667,7 +684,7 @@ impl Run {
                 durable.into_iter().for_each(|what| self.noted(what));
                 self.note_submitted();
                 let fired = std::mem::take(&mut self.world.watcher_mut().fired);
-                if fired.is_empty() {
+                if fired.is_empty() && !self.world.watcher().checkers.has_fatal_error() {
                     return;
                 }
                 fired.into_iter().for_each(|fired| self.strike(fired));
@@ -712,9 +729,7 @@ impl Run {
     }
 
     fn panic_violation(&self, payload: &(dyn std::any::Any + Send)) -> Violation {
-        let text = payload.downcast_ref::<String>().map(String::as_str);
-        let text = text.or_else(|| payload.downcast_ref::<&str>().copied());
-        let message = UserText(text.unwrap_or("a panic without a message").to_string());
+        let message = UserText::of_panic(payload);
         let event = self.world.events();
         let last = self.world.watcher().last_executed.filter(|(.., during)| *during == event);
         let executing = last.map(|(task, root, _)| (task, root));
@@ -737,6 +752,7 @@ impl Run {
         }
         let restarts = self.restarts();
         let (recoveries, recovery_time) = self.recoveries(&restarts);
+        let (late, late_records) = observer.checkers.late();
         let mut outcome = RunOutcome {
             scenario: scenario.name.clone(),
             seed: plan.seed,
@@ -744,6 +760,8 @@ impl Run {
             drew: scenario.drew.clone(),
             bugs: bugs.iter().map(|bug| bug.name().to_string()).collect(),
             verdict: Verdict::Holds,
+            checks: observer.checkers.checks(),
+            warnings: Vec::new(),
             digest: world.digest(),
             ended: now,
             input: InputFacts {
@@ -759,14 +777,14 @@ impl Run {
             recoveries,
             recovery_time,
             checkpoints: observer.metrics.checkpoint_facts(),
-            flow: observer.metrics.flow_facts(world.events()),
+            flow: observer.metrics.flow_facts(world.events(), late_records),
             resources: self.resources(),
             useful_work: observer.metrics.useful_work(now),
             components: observer.metrics.component_facts(&self.load),
             errors: observer.checkers.errors(),
             duplicates: observer.checkers.recovery.duplicates(),
             reopened: observer.checkers.recovery.reopened(),
-            late: observer.checkers.recovery.late().to_vec(),
+            late,
             leaders: observer.metrics.leader_facts(&observer.protocols),
             detection: observer.metrics.detection_facts(),
             published: observer.metrics.published(),
@@ -804,6 +822,9 @@ impl Run {
         } else {
             outcome.compare(&scenario.thresholds);
         }
+        outcome.note_thresholds(&scenario.thresholds);
+        outcome.checks.sort_by_key(|of| of.check);
+        outcome.warnings = self.warnings(&outcome);
         outcome
     }
 

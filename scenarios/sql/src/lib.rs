@@ -18,9 +18,9 @@
 //! On the way from the text to the topology: `syntax` reads statements, `catalog` tables and
 //! `query` queries, with `binder` for their expressions. The result is a tree of operators
 //! (`relation`, and `recognition` for patterns), which `physical` turns into spouts (`records`) and
-//! bolts (`work`). `whole` evaluates it from all rows at once, and `select` over tables that do not
-//! change. Values have `types`; `expression`, `functions`, `regex` and `aggregate` calculate with
-//! them, `cast`, `decimal` and `calendar` convert them.
+//! bolts (`work`). `whole` evaluates it from all rows at once but for `late` ones, and `select`
+//! over tables that do not change. Values have `types`; `expression`, `functions`, `regex` and
+//! `aggregate` calculate with them, `cast`, `decimal` and `calendar` convert them.
 
 use std::collections::BTreeMap;
 
@@ -42,6 +42,7 @@ mod catalog;
 mod decimal;
 mod expression;
 mod functions;
+mod late;
 mod physical;
 mod query;
 mod recognition;
@@ -53,6 +54,11 @@ mod syntax;
 mod types;
 mod whole;
 mod work;
+
+/// An event time as SQL writes it: `2026-01-31 12:00:00.000`.
+pub fn timestamp_text(milliseconds: i64) -> String {
+    cast::text(&milliseconds.into(), types::SqlType::Timestamp(3))
+}
 
 /// A query that was checked against its tables.
 #[derive(Clone, Debug)]

@@ -63,6 +63,8 @@ pub(crate) struct Builder<'a> {
     once: Vec<bool>,
     /// Whether the results depend on which of two rows came first.
     ordered: bool,
+    /// The operators that can meet late rows, each with the name of its bolt.
+    timed: Vec<(Relation, String)>,
 }
 
 /// The topology that gives the rows of a relation to a sink.
@@ -78,6 +80,7 @@ pub(crate) fn topology(
         spouts: BTreeSet::new(),
         once: (0..tables.len()).map(|at| uses(relation, at) == 1).collect(),
         ordered: false,
+        timed: Vec::new(),
     };
     let shown = field_names(&relation.columns).into_iter().zip(&relation.columns);
     let shown = shown.map(|(name, column)| (name, column.ty)).collect();
@@ -87,10 +90,11 @@ pub(crate) fn topology(
     for from in &stream.from {
         sink.shuffle(from);
     }
-    if !stream.changes.updates && !builder.ordered {
+    // With event time, only the comparison with the whole input knows which rows were dropped.
+    if !stream.changes.updates && !builder.ordered && builder.timed.is_empty() {
         builder.topology.commutative_outputs();
     }
-    let whole = WholeQuery { tables: tables.into(), relation: shown };
+    let whole = WholeQuery { tables: tables.into(), relation: shown, timed: builder.timed };
     builder.topology.whole_input(Arc::new(whole));
     Ok(builder.topology)
 }
@@ -265,6 +269,20 @@ impl Builder<'_> {
 
     /// Adds what gives the rows of a relation, and does these steps to them.
     fn place(&mut self, relation: &Relation, steps: Vec<Step>) -> Result<Stream, Mistake> {
+        let stream = self.place_operator(relation, steps)?;
+        let is_untimed = matches!(
+            relation.operator,
+            Operator::Table(_) | Operator::Step(_) | Operator::Union | Operator::Match(_)
+        );
+        // A join with constant rows is a step in the bolt of its other input.
+        let is_new = self.timed.iter().all(|(_, bolt)| *bolt != stream.from[0]);
+        if !is_untimed && is_new && self.tables.iter().any(|table| table.watermark.is_some()) {
+            self.timed.push((relation.clone(), stream.from[0].clone()));
+        }
+        Ok(stream)
+    }
+
+    fn place_operator(&mut self, relation: &Relation, steps: Vec<Step>) -> Result<Stream, Mistake> {
         let width = relation.width();
         let unknown = |updates| Changes::unknown(width, updates, true);
         let (name, delay, changes) = match &relation.operator {

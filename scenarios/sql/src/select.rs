@@ -108,10 +108,10 @@ pub fn select(tables: &[GivenTable], query: &str) -> Result<GivenTable, Mistake>
     let types = relation.columns.iter().map(|column| Some(column.ty.to_string())).collect();
     let shown_columns = relation.columns.clone();
     let relation = relation.step(Step::Present(shown), shown_columns);
-    let rows = Evaluation { tables: &contents, unordered: false }.rows(&relation);
+    let rows = Evaluation { tables: &contents, unordered: false, late: None }.rows(&relation);
     let rows = rows.map_err(|why| match why {
         NoResult::Error(error) => mistake(&all, error.0, "use TRY_CAST, or leave such rows out"),
-        NoResult::Order | NoResult::Stream => {
+        NoResult::Order(_) | NoResult::Stream => {
             mistake(&all, "this query needs a stream", "write it as `topology.sql` of a scenario")
         }
     })?;

@@ -86,6 +86,9 @@ pub struct SweepFacts {
     /// Tuples that came too late for their windows.
     #[serde(default)]
     pub late: u64,
+    /// Records that were read; each counts once, however many spouts read it.
+    #[serde(default)]
+    pub records: u64,
     /// Bytes sent from one machine to another.
     #[serde(default)]
     pub network_bytes: u64,
@@ -238,6 +241,7 @@ impl SweepFacts {
             max_lag: flow.max_lag,
             duplicates: outcome.duplicates.outputs,
             late: flow.late,
+            records: flow.records,
             network_bytes: resources.network_bytes,
             disk_bytes: resources.disk_bytes,
             cpu_ns: nanos(resources.cpu),
@@ -344,7 +348,7 @@ impl Measure {
             Measure::Completeness => {
                 Measure::Late.samples(facts).into_iter().map(|late| 1.0 - late).collect()
             }
-            Measure::Late => share(facts.late, facts.read - facts.replayed),
+            Measure::Late => share(facts.late, facts.records),
             Measure::Duplicates => vec![facts.duplicates as f64],
             Measure::ReadAgain => vec![facts.replayed as f64],
             Measure::Network => vec![facts.network_bytes as f64],

@@ -297,6 +297,12 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for Handler<'_, P, W> {
         }
     }
 
+    fn detail(&mut self, detail: &dyn core::any::Any) {
+        if !self.stopped {
+            self.watcher.on_detail(self.stamp(), detail);
+        }
+    }
+
     fn probe(&mut self, probe: ProbeOf<P>) {
         if !self.stopped {
             self.kernel.probes[probe.index()] += 1;

@@ -332,7 +332,7 @@ mod own {
             panic!("{:#?}", outcome.verdict)
         };
         // No engine gets past a record that fails every time: it is named.
-        assert_eq!(unjudged.cause, Cause::OutOfBudget);
+        assert_eq!(unjudged.cause, Cause::JobFailed);
         let Why::RecordFails { root, .. } = unjudged.why else { panic!("{unjudged:?}") };
         assert_eq!(root.to_string(), "p1@0");
         assert_eq!(outcome.published["publish"], 0);

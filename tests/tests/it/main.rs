@@ -59,5 +59,6 @@ mod tidy;
 mod topics;
 mod two_clusters;
 mod unaligned;
+mod verdict;
 mod wire;
 mod your_own_topology;

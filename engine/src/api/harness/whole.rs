@@ -12,6 +12,7 @@ use crate::api::component::{Collector, Outcome, Record, SpoutContext};
 use crate::api::foreign::ForeignRead;
 use crate::api::java;
 use crate::api::stream::DEFAULT_STREAM;
+use crate::api::time::LateTuple;
 use crate::api::topology::{Component, ComponentKind, Topology};
 use crate::api::value::Value;
 use crate::model::ids::{ComponentId, TaskId};
@@ -83,6 +84,11 @@ impl TopologyHarness {
     /// What sinks have published since this was asked last, in order.
     pub fn take_published(&mut self) -> Vec<Vec<Value>> {
         core::mem::take(&mut self.published)
+    }
+
+    /// The tuples that bolts have reported with [`late`](crate::api::component::BoltContext::late).
+    pub fn late(&self) -> Vec<&LateTuple> {
+        self.bolts.iter().flatten().flat_map(|bolt| &bolt.said.late).collect()
     }
 
     /// Gives a record to a spout.

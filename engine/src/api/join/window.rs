@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use super::{Join, Reader, list};
 use crate::api::component::{Bolt, BoltContext, Outcome};
 use crate::api::stream::Declarer;
-use crate::api::time::Timer;
+use crate::api::time::{LateKind, Timer};
 use crate::api::tuple::Tuple;
 use crate::api::value::Value;
 use crate::api::window::{COLLECT, OpenWindows, Window};
@@ -77,7 +77,10 @@ impl Bolt for WindowJoin {
             let (time, now) = self.windows.time((&Value::Int(one.time), name), cx)?;
             let item = Value::List(Arc::new([Value::Int(side as i64), one.fields].into()));
             let gap = self.windows.window.gap(tuple)?;
-            let (_, effects) = self.windows.insert((time, &item), gap, now, cx);
+            let (counts, effects) = self.windows.insert((time, &item), gap, now, cx);
+            if !counts && time <= now {
+                cx.late(LateKind::Dropped, time, tuple.values);
+            }
             let emit = |head: Vec<Value>, all, cx: &mut dyn BoltContext| self.emit(&head, &all, cx);
             self.windows.conclude(effects, &one.key, cx, emit);
         }

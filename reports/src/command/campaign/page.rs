@@ -93,6 +93,13 @@ fn summary(
         };
         out.push_str(&format!("planted {name}: {seen}\n"));
     }
+    for tally in tallies.iter().filter(|_| tallies.len() <= FEW) {
+        for tally::Warned { seeds, first_seed, sentence } in tally.warnings.values() {
+            let runs = plural(*seeds, "run");
+            let text = format!("{runs} of {}, first seed {first_seed}: {sentence}", tally.scenario);
+            out.push_str(&labelled("warning", &text, 0, LABEL, terminal));
+        }
+    }
     let doubts = || tallies.iter().flat_map(|t| t.unjudged.iter().map(move |doubt| (t, doubt)));
     for (tally, doubt) in doubts().take(REASONS) {
         let tally::Doubt { seeds, first_seed, why, .. } = doubt;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use stormglass_engine::api::topology::Topology;
-use stormglass_scenarios::outcome::{Cause, Quantiles, RunOutcome, Verdict};
+use stormglass_scenarios::outcome::{Cause, Quantiles, RunOutcome, Verdict, Warning};
 use stormglass_scenarios::places::Places;
 use stormglass_scenarios::scenario::{Moment, Phase, ProtocolRole, Scenario};
 use stormglass_scenarios::signature::Signature;
@@ -67,6 +67,10 @@ pub(super) struct Row {
     /// How often each planted bug had its occasion.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) reached: BTreeMap<String, u64>,
+    /// Of a run that holds: the sentence of each kind of warning, and of each reason why a table
+    /// was not compared with the whole input, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) warnings: BTreeMap<String, String>,
 }
 
 /// A fault that took effect: what was done, to whom (none if to nobody), and the phases that
@@ -101,6 +105,19 @@ pub(super) enum Said {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         proofs: Vec<String>,
     },
+}
+
+/// The warnings of a run that holds. Planted bugs are counted separately.
+fn warnings(outcome: &RunOutcome, names: &Names<'_>) -> BTreeMap<String, String> {
+    let of_job = outcome.warnings.iter().filter(|warning| {
+        !matches!(warning, Warning::BugNotReached { .. } | Warning::BugNotNoticed { .. })
+    });
+    let of_job = of_job.map(|warning| (warning.name(), names.warning(warning)));
+    let uncompared = outcome
+        .uncompared()
+        .map(|why| (why.name(), format!("the result was not compared: {}", names.skipped(why))));
+    let all = of_job.chain(uncompared).filter(|_| outcome.verdict == Verdict::Holds);
+    all.map(|(name, sentence)| (name.to_string(), sentence)).collect()
 }
 
 impl Row {
@@ -156,6 +173,7 @@ impl Row {
             answered: leaders.answered,
             seen: seen.map(|(name, _)| name.to_string()).collect(),
             reached: outcome.reached.iter().map(|(name, n)| (name.to_string(), *n)).collect(),
+            warnings: warnings(outcome, &names),
         }
     }
 

@@ -86,7 +86,21 @@ pub(super) struct Tally {
     pub(super) rare_events: BTreeMap<String, u64>,
     /// Why runs were not judged, each kind of reason once.
     pub(super) unjudged: Vec<Doubt>,
+    /// Warnings of runs that hold, by name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) warnings: BTreeMap<String, Warned>,
     pub(super) failures: Vec<Failure>,
+}
+
+/// Runs with one kind of warning.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct Warned {
+    pub(super) seeds: u64,
+    /// Written as text: JSON has no 64-bit integers.
+    #[serde(serialize_with = "as_text")]
+    pub(super) first_seed: u64,
+    /// The warning of that seed.
+    pub(super) sentence: String,
 }
 
 /// Runs in which a planted bug could act.
@@ -225,6 +239,7 @@ impl Tally {
                 .collect(),
             rare_events: Probe::ALL.iter().map(|probe| (probe.name().to_string(), 0)).collect(),
             unjudged: Vec::new(),
+            warnings: BTreeMap::new(),
             failures: Vec::new(),
         }
     }
@@ -248,6 +263,10 @@ impl Tally {
             let planted = self.planted.entry(bug.clone()).or_default();
             planted.reached += u64::from(*times > 0);
             planted.caught += u64::from(*times > 0 && row.failure().is_some());
+        }
+        for (name, sentence) in &row.warnings {
+            let first = || Warned { seeds: 0, first_seed: row.seed, sentence: sentence.clone() };
+            self.warnings.entry(name.clone()).or_insert_with(first).seeds += 1;
         }
         self.coverage.add(&row.struck);
         self.control(row);

@@ -11,6 +11,7 @@ use stormglass_engine::model::files::FileId;
 use stormglass_engine::model::ids::{Generation, Partition, TaskId};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
+use stormglass_engine::observation::detail::Detail;
 use stormglass_engine::table::rows::LatestRows;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
@@ -18,12 +19,12 @@ use stormglass_sim::time::{Instant, Span};
 
 use super::evaluation::dataflow::Dataflow;
 use super::files::FileLook;
-use super::finding::{Finding, Invariant, Subject, Violation, Witness};
+use super::finding::{Finding, Invariant, Name, Subject, Violation, Witness};
 use crate::input;
-use crate::outcome::Why;
+use crate::outcome::{CheckFacts, CheckKind, Skipped, Why};
 use crate::places::Places;
 use crate::plan::{Plan, PlannedAction};
-use crate::scenario::{ActionKind, Operation, Role, Scenario};
+use crate::scenario::{ActionKind, Guarantee, Operation, Role, Scenario};
 use crate::units::Drift;
 
 /// What a run is, from its beginning on. Checkers take their settings from it.
@@ -43,17 +44,11 @@ pub(crate) struct Conditions {
     pub(crate) stores: Vec<NodeId>,
     /// The receiver.
     pub(crate) receiver: NodeId,
-    /// Whether faults destroy what was durable: only then may a checkpoint be unreadable.
-    pub(crate) destroys: bool,
-    /// Whether the broker is asked to drop records.
-    pub(crate) trims: bool,
-    /// Whether an increment may count twice: the network makes copies, and a node of the table may
-    /// have died since it took the first.
-    pub(crate) repeats: bool,
-    /// A clock is off by this many millionths at most.
+    /// Whether the plan has faults that destroy durable data. It excuses nothing: it only tells
+    /// checkers to keep what they need if such a fault strikes.
+    pub(crate) may_destroy: bool,
+    /// Without faults, a clock is off by this many millionths at most.
     pub(crate) clock_ppm: u32,
-    /// Whether faults make wall clocks jump.
-    pub(crate) clocks_jump: bool,
     /// How long the broker keeps a record; forever if absent.
     pub(crate) retention: Option<Span>,
     /// When operators ask for other workers or executors.
@@ -69,11 +64,6 @@ impl Conditions {
         places: &Places,
         plan: &Plan,
     ) -> Conditions {
-        let actions = || plan.faults.iter().map(|fault| &fault.action);
-        let drifts = actions().filter_map(|action| match action {
-            PlannedAction::DriftClock { by: Drift(ppm), .. } => u32::try_from(*ppm).ok(),
-            _ => None,
-        });
         Conditions {
             dataflow: Arc::new(Dataflow::new(Arc::clone(topology))),
             log: log.clone(),
@@ -81,26 +71,8 @@ impl Conditions {
             coordinators: places.all(Role::Coordinator),
             stores: places.all(Role::Store),
             receiver: places.single(Role::Receiver),
-            destroys: actions().any(PlannedAction::destroys),
-            trims: actions().any(|action| matches!(action, PlannedAction::Trim { .. })),
-            repeats: (scenario.network.duplicate.0 > 0 || actions().any(copies))
-                && plan.faults.iter().any(|fault| {
-                    use ActionKind::{PowerLoss, RollingRestart};
-                    let wide = matches!(fault.action.kind(), PowerLoss | RollingRestart);
-                    let role = fault.whom().role();
-                    wide || role.is_none_or(|role| role == Role::Table) && !copies(&fault.action)
-                }),
-            clock_ppm: drifts.max().unwrap_or(0).max(scenario.clock.drift.0),
-            clocks_jump: actions().any(|action| {
-                matches!(
-                    action.kind(),
-                    ActionKind::StepClock
-                        | ActionKind::SetClock
-                        | ActionKind::FreezeClock
-                        | ActionKind::SmearClock
-                        | ActionKind::StrobeClock
-                )
-            }),
+            may_destroy: plan.faults.iter().any(|fault| fault.action.destroys()),
+            clock_ppm: scenario.clock.drift.0,
             retention: input::retention(&scenario.input, plan.seed),
             requests: plan
                 .operations
@@ -113,10 +85,31 @@ impl Conditions {
     }
 }
 
-/// Whether messages arrive twice because of a fault.
-const fn copies(action: &PlannedAction) -> bool {
-    use ActionKind::{DuplicateMessage, DuplicatePackets, ReplayMessage};
-    matches!(action.kind(), DuplicateMessage | DuplicatePackets | ReplayMessage)
+/// The effects of the faults that have struck so far. Checkers excuse by these, never by the plan.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Inflicted {
+    /// Durable data may be gone: only then may a checkpoint be unreadable.
+    pub(crate) destroyed: bool,
+    /// The broker was asked to drop records.
+    pub(crate) trimmed: bool,
+    /// A clock has been off by this many millionths at most.
+    pub(crate) clock_ppm: u32,
+    /// A wall clock has jumped.
+    pub(crate) clock_jumped: bool,
+}
+
+impl Inflicted {
+    /// Adds a fault that strikes.
+    pub(crate) fn add(&mut self, action: &PlannedAction) {
+        use ActionKind::{FreezeClock, SetClock, SmearClock, StepClock, StrobeClock};
+        self.destroyed |= action.destroys();
+        self.trimmed |= matches!(action, PlannedAction::Trim { .. });
+        self.clock_jumped |=
+            matches!(action.kind(), StepClock | SetClock | FreezeClock | SmearClock | StrobeClock);
+        if let PlannedAction::DriftClock { by: Drift(ppm), .. } = action {
+            self.clock_ppm = self.clock_ppm.max(u32::try_from(*ppm).unwrap_or(0));
+        }
+    }
 }
 
 /// Whether an operation changes which workers may run which tasks.
@@ -233,6 +226,12 @@ pub(crate) trait Checker {
     /// with a file.
     fn looked(&mut self, _look: &Look<'_>, _findings: &mut Findings) {}
 
+    /// Takes note of a report that does not fit into an observation.
+    fn on_detail(&mut self, _node: NodeId, _detail: &Detail) {}
+
+    /// A fault strikes; `inflicted` includes the earlier ones.
+    fn on_fault(&mut self, _inflicted: &Inflicted) {}
+
     /// Checks what needs the whole run.
     fn finish(&mut self, _findings: &mut Findings) {}
 
@@ -246,6 +245,8 @@ pub(crate) trait Checker {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Findings {
     violations: Vec<Violation>,
+    /// At the end of the run: the checks that ran, and those that did not.
+    pub(crate) checks: Vec<CheckFacts>,
     /// When the last observation was made.
     pub(crate) now: Instant,
 }
@@ -276,7 +277,26 @@ impl Findings {
         let events = events.into_iter().collect();
         self.raise(Violation { subject, finding, at: self.now, events });
     }
-    /// All of them.
+    /// Notes that a check ran, or why it did not.
+    pub(crate) fn note(&mut self, check: CheckKind, result: Result<(), Skipped>) {
+        self.checks.push(CheckFacts::new(check, result));
+    }
+    /// The same for the checks of loss and duplicates, which run as far as a guarantee has them.
+    pub(crate) fn note_guarantee(&mut self, guarantee: Guarantee) {
+        let unless = |weaker| match guarantee == weaker {
+            true => Err(Skipped::NotClaimed { guarantee: Name(guarantee.name().to_string()) }),
+            false => Ok(()),
+        };
+        self.note(CheckKind::NoLoss, unless(Guarantee::AtMostOnce));
+        self.note(CheckKind::NoDuplicate, unless(Guarantee::AtLeastOnce));
+    }
+    /// The same for the comparison with another order, if the topology asks for one.
+    pub(crate) fn note_any_order(&mut self, dataflow: &Dataflow, result: Result<(), Skipped>) {
+        if dataflow.topology.is_commutative() || dataflow.topology.has_commutative_outputs() {
+            self.note(CheckKind::AnyOrder, result);
+        }
+    }
+    /// All violations.
     pub(crate) fn all(&self) -> &[Violation] {
         &self.violations
     }

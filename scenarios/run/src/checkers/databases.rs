@@ -16,7 +16,8 @@ use stormglass_sim::node::NodeId;
 
 use super::checker::{Checker, Conditions, Findings, Seen};
 use super::finding::{ClusterFinding, Invariant, Subject};
-use crate::scenario::{Medium, Operation, Role};
+use crate::outcome::{CheckKind, Skipped};
+use crate::scenario::{Medium, Role};
 
 /// Rows by their keys, both as fingerprints.
 type Rows = BTreeMap<u64, u64>;
@@ -55,10 +56,7 @@ impl Checker for Databases {
 
     fn new(run: &Conditions) -> Self {
         let scenario = &run.scenario;
-        // Who stops the job leaves changes unread.
-        let mut operations = scenario.operations.iter();
-        let stops = operations.any(|of| matches!(of.operation, Operation::StopWithSavepoint {}));
-        let view = scenario.database.view.as_ref().filter(|_| !stops);
+        let view = scenario.database.view.as_ref();
         let view = view.filter(|_| scenario.input.medium == Medium::Database);
         let mut components = run.dataflow.topology.components().iter();
         let sink = view.and_then(|view| components.find(|of| of.name == view.as_str()));
@@ -85,12 +83,16 @@ impl Databases {
         }
     }
 
-    /// All changes are applied, and what came of them is visible.
-    pub(super) fn complete(&self, findings: &mut Findings) {
+    /// The end of the run. `is_complete` if all changes are applied, and their effects are visible.
+    pub(super) fn compare(&self, is_complete: bool, findings: &mut Findings) {
+        if self.writers.is_empty() {
+            return;
+        }
+        findings.note(CheckKind::View, is_complete.then_some(()).ok_or(Skipped::Unfinished));
         let keys: BTreeSet<&u64> = self.tables.keys().chain(self.copy.keys()).collect();
         let differs = |key: &&&u64| self.tables.get(**key) != self.copy.get(**key);
         let rows = keys.iter().filter(differs).count() as u64;
-        if rows > 0 && !self.writers.is_empty() {
+        if rows > 0 && is_complete {
             let what = ClusterFinding::ViewDiffers { rows, all: keys.len() as u64 };
             findings.report(Subject::Role(Role::Receiver), what.of(self.receiver), []);
         }

@@ -13,7 +13,7 @@ use stormglass_engine::model::ids::Generation;
 use stormglass_engine::observation::Observation;
 use stormglass_sim::time::{Instant, Span};
 
-use super::checker::{Checker, Conditions, Seen};
+use super::checker::{Checker, Conditions, Inflicted, Seen};
 use super::finding::{ClusterFinding, Invariant, Name, Subject, Witness};
 use super::suspicion::is_early;
 use crate::outcome::Why;
@@ -76,7 +76,7 @@ impl Checker for Delays {
         Delays {
             strategy: run.scenario.restart_strategy,
             clock_ppm: run.clock_ppm,
-            clock_offset: if run.clocks_jump { Span(u64::MAX) } else { run.scenario.clock.offset },
+            clock_offset: run.scenario.clock.offset,
             generation: Generation(0),
             since: Instant::ZERO,
             cause: None,
@@ -85,6 +85,13 @@ impl Checker for Delays {
             delay: Span::ZERO,
             decided: None,
             given_up: None,
+        }
+    }
+
+    fn on_fault(&mut self, inflicted: &Inflicted) {
+        self.clock_ppm = inflicted.clock_ppm;
+        if inflicted.clock_jumped {
+            self.clock_offset = Span(u64::MAX);
         }
     }
 

@@ -12,7 +12,7 @@ use stormglass_engine::raft::RaftPoint;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedSet;
 
-use super::checker::{Checker, Conditions, Findings, Seen};
+use super::checker::{Checker, Conditions, Findings, Inflicted, Seen};
 use super::finding::{Finding, Invariant, Subject, Violation, Witness};
 use super::pending::Standstill;
 use crate::budget::{COORDINATOR_LOG, Destroyed, Proof, RECEIVER_LOG, quorum};
@@ -24,8 +24,8 @@ pub(crate) struct Excuses {
     coordinators: Vec<NodeId>,
     stores: Vec<NodeId>,
     receiver: NodeId,
-    /// Whether faults destroy what is durable.
-    destroys: bool,
+    /// Whether a fault has struck that destroys durable data.
+    destroyed: bool,
     /// How many voted: in every membership that was in force anywhere.
     voters: SortedSet<usize>,
     /// Checkpoints that were given up.
@@ -43,10 +43,14 @@ impl Checker for Excuses {
             coordinators,
             stores: run.stores.clone(),
             receiver: run.receiver,
-            destroys: run.destroys,
+            destroyed: false,
             claims: Vec::new(),
             proofs: Vec::new(),
         }
+    }
+
+    fn on_fault(&mut self, inflicted: &Inflicted) {
+        self.destroyed = inflicted.destroyed;
     }
 
     fn observed(&mut self, seen: &mut Seen<'_>) {
@@ -55,7 +59,7 @@ impl Checker for Excuses {
             Observation::Raft(RaftPoint::MembershipChanged { voters, .. }) => {
                 self.voters.insert(voters.into());
             }
-            Observation::CheckpointUnreadable { checkpoint } if self.destroys => {
+            Observation::CheckpointUnreadable { checkpoint } if self.destroyed => {
                 self.claims.push((checkpoint, **seen));
             }
             _ => {}

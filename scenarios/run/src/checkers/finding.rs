@@ -75,6 +75,14 @@ impl fmt::Display for UserText {
         f.write_str(&self.0)
     }
 }
+impl UserText {
+    /// The message of a panic.
+    pub(crate) fn of_panic(payload: &(dyn std::any::Any + Send)) -> UserText {
+        let text = payload.downcast_ref::<String>().map(String::as_str);
+        let text = text.or_else(|| payload.downcast_ref::<&str>().copied());
+        UserText(text.unwrap_or("a panic without a message").to_string())
+    }
+}
 impl From<&ComponentError> for UserText {
     fn from(error: &ComponentError) -> Self {
         UserText(error.0.clone())
@@ -621,6 +629,9 @@ findings! {
     /// where.
     Panicked { message: UserText, event: u64, seed: u64, executing: Option<(TaskId, Root)> }
         = "panicked",
+    /// Code of the topology panicked while the end of the run was checked.
+    CheckPanicked { check: Name, message: UserText, seed: u64 } = "check-panicked":
+        "{check} panicked: {message} (seed {seed})",
 
     [ExpectedRows]
     /// The table of a sink differs from the file of its expected rows.

@@ -11,7 +11,7 @@ use stormglass_engine::observation::Observation;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
-use super::checker::{Checker, Conditions, Findings, Look, Seen, TreeLook, UploadLook};
+use super::checker::{Checker, Conditions, Findings, Inflicted, Look, Seen, TreeLook, UploadLook};
 use super::finding::{ClusterFinding, Invariant, Subject};
 use crate::scenario::Role;
 
@@ -26,6 +26,7 @@ pub(crate) struct Memory {
     /// An object store has removed an abandoned upload after this time: it looks for some as often
     /// as they may last.
     upload_lifetime: Span,
+    clock_ppm: u32,
     /// Since when each upload has got no more parts.
     uploads: SortedMap<UploadLook, Instant>,
     /// Since when the current generation runs, if it does: its ticks began then.
@@ -39,15 +40,19 @@ impl Checker for Memory {
 
     fn new(run: &Conditions) -> Self {
         let lifetime = run.scenario.acking.message_timeout * 3;
-        let slowest = |span: Span| span.scale(1_000_000 + u64::from(run.clock_ppm), 1_000_000);
         let kept = run.scenario.store.objects.unwrap_or_default().abandoned_after * 2;
         Memory {
-            lifetime: slowest(lifetime) + SLACK,
-            upload_lifetime: slowest(kept) + SLACK,
+            lifetime,
+            upload_lifetime: kept,
+            clock_ppm: run.clock_ppm,
             uploads: SortedMap::new(),
             running: None,
             read: SortedMap::new(),
         }
+    }
+
+    fn on_fault(&mut self, inflicted: &Inflicted) {
+        self.clock_ppm = inflicted.clock_ppm;
     }
 
     fn observed(&mut self, seen: &mut Seen<'_>) {
@@ -71,6 +76,11 @@ impl Checker for Memory {
 }
 
 impl Memory {
+    /// The true time after which a span is over on the slowest clock.
+    fn at_most(&self, span: Span) -> Span {
+        span.scale(1_000_000 + u64::from(self.clock_ppm), 1_000_000) + SLACK
+    }
+
     /// Nobody continues an upload that got no part for long.
     fn look_at_uploads(&mut self, look: &Look<'_>, findings: &mut Findings) {
         let before = std::mem::take(&mut self.uploads);
@@ -78,7 +88,7 @@ impl Memory {
             let since = before.get(seen).copied().unwrap_or(look.now);
             self.uploads.insert(*seen, since);
             let waited = look.now.since(since.max(look.stores_calm_since));
-            if waited > self.upload_lifetime {
+            if waited > self.at_most(self.upload_lifetime) {
                 let (store, file, _, parts) = *seen;
                 let (checkpoint, task, parts) = (file.checkpoint, file.task, parts.into());
                 let what = ClusterFinding::UploadKept { parts, checkpoint, task, waited };
@@ -90,7 +100,7 @@ impl Memory {
     /// An acker remembers at most the trees of the records that were read of late.
     fn look_at_trees(&mut self, trees: &TreeLook, look: &Look<'_>, findings: &mut Findings) {
         let TreeLook { task, node, trees, read } = *trees;
-        let (now, lifetime) = (look.now, self.lifetime);
+        let (now, lifetime) = (look.now, self.at_most(self.lifetime));
         let looks = self.read.entry(task).or_default();
         looks.push_back((now, read));
         while looks.get(1).is_some_and(|(at, _)| *at + lifetime <= now) {

@@ -1,27 +1,32 @@
 //! Verifies: that the broker calls no record gone whose retention is not over, and that a source
 //! gives up only what the broker has called gone (`no-loss`); that what a run cannot finish for the
 //! input's sake is named, and proved: a record is gone with the only copy that there was, or a
-//! user's spout or bolt fails on it here, too.
+//! user's spout or bolt fails with the same error here, too.
 //!
-//! Does not verify: what fails for what lies in state (it is named all the same, and not excused).
+//! Does not verify: an error that comes only with restored state (it is named all the same, and not
+//! excused).
 
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use stormglass_engine::model::ids::{ComponentId, Partition, Root, TaskId};
+use stormglass_engine::api::component::ComponentError;
+use stormglass_engine::api::topology::Component;
+use stormglass_engine::model::ids::{ComponentId, Generation, Partition, Root, TaskId};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
+use stormglass_engine::observation::detail::Detail;
 use stormglass_engine::observation::input::InputEvent;
+use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
-use super::checker::{Checker, Conditions, Seen};
+use super::checker::{Checker, Conditions, Inflicted, Seen};
 use super::evaluation::dataflow::Dataflow;
-use super::evaluation::order_free::fails_alone;
-use super::finding::{Finding, Invariant, Subject, UserText};
+use super::evaluation::order_free::{fails_alone, fails_on_input};
+use super::finding::{Finding, Invariant, Name, Subject, UserText};
 use super::pending::Pending;
-use crate::outcome::{ErrorFacts, Why};
-use crate::scenario::Role;
+use crate::outcome::{ErrorFacts, Unjudged, Why};
+use crate::scenario::{Guarantee, Medium, Role, Scenario};
 
 /// Who drops records.
 const BROKER: Subject = Subject::Role(Role::Broker);
@@ -30,26 +35,46 @@ const EVERY_TIME: u32 = 3;
 
 /// Maximum number of reported errors.
 const MOST_ERRORS: usize = 5;
+/// Maximum number of characters of a record in a report.
+const MOST_CHARACTERS: usize = 100;
 
 /// What of the input nobody can use.
 #[derive(Clone, Debug)]
 pub(crate) struct PoisonInput {
     dataflow: Arc<Dataflow>,
+    scenario: Arc<Scenario>,
     log: InputLog,
     retention: Option<Span>,
-    /// Whether the broker is asked to drop records.
+    /// Whether the broker was asked to drop records.
     trims: bool,
     clock_ppm: u32,
     /// What was executed last.
     last: Option<(TaskId, Root)>,
-    /// How often a component failed on a record.
-    failures: SortedMap<(ComponentId, Root), u32>,
+    /// The error of the task that is about to fail, and whether it came from a callback.
+    reported: Option<(ComponentError, bool)>,
+    /// How often a component failed on a record, and its last error.
+    failures: SortedMap<(ComponentId, Root), (u32, ComponentError)>,
+    /// By component and error.
+    repeated: SortedMap<(ComponentId, String), RepeatedError>,
+    /// The first error that is known to come every time, and when that was found.
+    proved: Option<(Instant, Why)>,
     /// By partition: the first record that was not dropped on request.
     truncated: SortedMap<Partition, u64>,
     /// By partition: the first record that the broker still has, as far as it has said.
     starts: SortedMap<Partition, u64>,
     /// By partition: the record at which a source stopped, and the first one that is there.
     lost: SortedMap<Partition, (Root, u64)>,
+}
+
+/// Failures of a component with one error.
+#[derive(Clone, Debug)]
+struct RepeatedError {
+    /// The last record; none if the error comes from timers or their results.
+    root: Option<Root>,
+    error: ComponentError,
+    /// The generation of the first failure.
+    since: Generation,
+    times: u32,
 }
 
 impl Checker for PoisonInput {
@@ -60,7 +85,11 @@ impl Checker for PoisonInput {
             dataflow: Arc::clone(&run.dataflow),
             log: run.log.clone(),
             retention: run.retention,
-            trims: run.trims,
+            scenario: Arc::clone(&run.scenario),
+            trims: false,
+            reported: None,
+            repeated: SortedMap::new(),
+            proved: None,
             clock_ppm: run.clock_ppm,
             last: None,
             failures: SortedMap::new(),
@@ -70,11 +99,21 @@ impl Checker for PoisonInput {
         }
     }
 
+    fn on_fault(&mut self, inflicted: &Inflicted) {
+        (self.trims, self.clock_ppm) = (inflicted.trimmed, inflicted.clock_ppm);
+    }
+
     fn observed(&mut self, seen: &mut Seen<'_>) {
         match seen.what {
             Observation::Input(input) => self.reported(input, seen),
-            Observation::TaskFailed { task, .. } => self.failed(task),
+            Observation::TaskFailed { task, generation } => self.failed(task, generation, seen.at),
             _ => {}
+        }
+    }
+
+    fn on_detail(&mut self, _: NodeId, detail: &Detail) {
+        if let Detail::Error { error, in_callback, .. } = detail {
+            self.reported = Some((error.clone(), *in_callback));
         }
     }
 
@@ -88,10 +127,73 @@ impl Checker for PoisonInput {
 
 impl PoisonInput {
     /// A spout or bolt returned an error on the record that it was executing.
-    fn failed(&mut self, task: TaskId) {
+    fn failed(&mut self, task: TaskId, generation: Generation, now: Instant) {
+        let Some((error, in_callback)) = self.reported.take() else { return };
         let Some((_, root)) = self.last.filter(|(last, _)| *last == task) else { return };
-        let Some(component) = self.dataflow.component(task) else { return };
-        *self.failures.entry((component.id, root)).or_default() += 1;
+        let dataflow = Arc::clone(&self.dataflow);
+        let Some(component) = dataflow.component(task) else { return };
+        let times = self.failures.get(&(component.id, root)).map_or(0, |(times, _)| *times);
+        self.failures.insert((component.id, root), (times + 1, error.clone()));
+        // The results of a timer belong to the record whose watermark happened to reach it.
+        let after_timers = dataflow.upstream(component).any(|of| of.timing.timers.is_some());
+        let root = Some(root).filter(|root| !in_callback && !after_timers && !root.is_timer());
+        let before = self.repeated.get(&(component.id, error.0.clone()));
+        let (since, times) = before.map_or((generation, 0), |of| (of.since, of.times));
+        let failure = RepeatedError { root, error, since, times: times + 1 };
+        if self.proved.is_none() && self.is_certain(component, &failure) {
+            self.proved = Some((now, self.why(component.id, &failure)));
+        }
+        self.repeated.insert((component.id, failure.error.0.clone()), failure);
+    }
+
+    /// Whether an error is that of the job, and no restart gets past it. Without state, a record
+    /// that fails alone always does. With state, the error must have come several times, and also
+    /// without any restored state.
+    fn is_certain(&self, component: &Component, failure: &RepeatedError) -> bool {
+        let (dataflow, log) = (&self.dataflow, &self.log);
+        let same = Some((usize::from(component.id.0), failure.error.clone()));
+        let alone = || failure.root.is_some_and(|root| fails_alone(dataflow, log, root) == same);
+        let keeps_state = |of: &Component| {
+            let own_cells = of.operator_cells.len() - usize::from(of.timing.clock.is_some());
+            of.is_keyed() || of.remembers || own_cells > 0
+        };
+        if !dataflow.upstream(component).chain([component]).any(keeps_state) {
+            return alone();
+        }
+        let stuck = failure.root.is_none_or(|root| {
+            self.failures.get(&(component.id, root)).is_some_and(|(times, _)| *times >= EVERY_TIME)
+        });
+        // The whole input is evaluated at most once for each doubling.
+        let on_input = || failure.times.is_power_of_two() && fails_on_input(dataflow, log) == same;
+        failure.times >= EVERY_TIME
+            && (stuck && (failure.since == Generation(1) || on_input()) || alone())
+    }
+
+    fn why(&self, component: ComponentId, failure: &RepeatedError) -> Why {
+        let error = UserText::from(&failure.error);
+        let Some(root) = failure.root else { return Why::BoltFails { component, error } };
+        let (topic, partition) = self.dataflow.topology.topic_of(root.partition());
+        let (topic, offset, text) = (Name(topic.to_string()), root.offset(), self.text(root));
+        Why::RecordFails { root, component, topic, partition, offset, text: UserText(text), error }
+    }
+
+    /// The beginning of a record's text.
+    fn text(&self, root: Root) -> String {
+        let log = self.log.partitions.get(usize::from(root.partition().0));
+        let record = log.and_then(|log| log.records().get(root.offset() as usize));
+        record.map_or(String::new(), |of| of.text.chars().take(MOST_CHARACTERS).collect())
+    }
+
+    /// The error that ends the run, and its time. The run continues if the scenario has a restart
+    /// strategy to show, or if the job can get past a record: at most once, or with a queue, which
+    /// can give the record up.
+    pub(crate) fn fatal(&self) -> Option<&(Instant, Why)> {
+        let Scenario { restart_strategy, guarantee, input, .. } = &*self.scenario;
+        self.proved.as_ref().filter(|_| {
+            restart_strategy.is_none()
+                && *guarantee != Guarantee::AtMostOnce
+                && input.medium != Medium::Queue
+        })
     }
 
     /// Broker or source report that records are gone.
@@ -154,44 +256,36 @@ impl PoisonInput {
     /// The records on which a component returned an error, the most frequent first.
     pub(crate) fn errors(&self) -> Vec<ErrorFacts> {
         let mut all: Vec<_> = self.failures.iter().collect();
-        all.sort_by_key(|(_, times)| Reverse(**times));
+        all.sort_by_key(|(_, (times, _))| Reverse(*times));
         all.truncate(MOST_ERRORS);
-        let facts = |(&(component, root), &times): (&(ComponentId, Root), &u32)| {
-            let alone = fails_alone(&self.dataflow, &self.log, root);
-            let error = alone.filter(|(at, _)| *at == usize::from(component.0));
-            let log = self.log.partitions.get(usize::from(root.partition().0));
-            let record = log.and_then(|log| log.records().get(root.offset() as usize));
-            ErrorFacts {
-                component: self.dataflow.topology.component(component).name.to_string(),
-                record: self.dataflow.topology.record_name(root),
-                text: record.map_or(String::new(), |of| of.text.chars().take(60).collect()),
-                error: error.map(|(_, error)| error.0),
-                times: times.into(),
-            }
-        };
-        all.into_iter().map(facts).collect()
+        let facts = all.into_iter().map(|(&(component, root), (times, error))| ErrorFacts {
+            component: self.dataflow.topology.component(component).name.to_string(),
+            record: self.dataflow.topology.record_name(root),
+            text: self.text(root),
+            error: error.0.clone(),
+            times: (*times).into(),
+        });
+        facts.collect()
     }
 
     /// The record that fails every time, and how often it did.
     fn failing(&self) -> Option<((ComponentId, Root), u64)> {
-        let often = self.failures.iter().filter(|(_, times)| **times >= EVERY_TIME);
-        let most = often.max_by_key(|(_, times)| **times);
-        most.map(|(which, times)| (*which, u64::from(*times)))
+        let often = self.failures.iter().filter(|(_, (times, _))| *times >= EVERY_TIME);
+        let most = often.max_by_key(|(_, (times, _))| *times);
+        most.map(|(which, (times, _))| (*which, u64::from(*times)))
     }
 
     /// Why the run cannot be finished, if that is proved.
-    pub(crate) fn proof(&self, passed: impl Fn(Partition) -> u64) -> Option<Why> {
+    pub(crate) fn proof(&self, passed: impl Fn(Partition) -> u64) -> Option<Unjudged> {
         if let Some(&(next, start)) = self.lost.values().find(|(next, _)| is_next(*next, &passed)) {
             let last = Root::new(next.partition(), start - 1);
             let on_request = self.truncated.get(&next.partition()) >= Some(&start);
             let retention = self.retention.filter(|_| !on_request);
-            return Some(Why::RecordsGone { first: next, last, retention });
+            let why = Why::RecordsGone { first: next, last, retention };
+            return Some(Unjudged::beyond(why, Vec::new()));
         }
-        let ((component, root), times) = self.failing()?;
-        let (at, error) = fails_alone(&self.dataflow, &self.log, root)?;
-        let error = UserText::from(&error);
-        let here = at == usize::from(component.0);
-        here.then_some(Why::RecordFails { root, component, times, error })
+        let repeats = self.repeated.values().any(|failure| failure.times >= EVERY_TIME);
+        self.proved.clone().filter(|_| repeats).map(|(_, why)| Unjudged::failed(why))
     }
 }
 

@@ -10,7 +10,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
-use super::checker::{Checker, Conditions, Findings, Look, Seen};
+use super::checker::{Checker, Conditions, Findings, Inflicted, Look, Seen};
 use super::finding::{ClusterFinding, Invariant, Subject, Witness};
 use crate::scenario::DetectorKind;
 
@@ -22,6 +22,7 @@ const SLACK: Span = Span::secs(1);
 pub(crate) struct Silence {
     /// A worker may be silent for this time; none if the detector adapts.
     patience: Option<Span>,
+    clock_ppm: u32,
     leader: Option<NodeId>,
     generation: Generation,
     /// Whether an earlier leader granted the generation: a new one first waits for its workers.
@@ -35,18 +36,20 @@ impl Checker for Silence {
 
     fn new(run: &Conditions) -> Self {
         let cluster = &run.scenario.cluster;
-        let million = 1_000_000;
-        // Its own clock may run slowly.
-        let patience = (cluster.heartbeat_timeout + cluster.monitor_interval * 2 + SLACK)
-            .scale(million + u64::from(run.clock_ppm), million);
+        let patience = cluster.heartbeat_timeout + cluster.monitor_interval * 2 + SLACK;
         let fixed = cluster.detector == DetectorKind::Fixed;
         Silence {
             patience: fixed.then_some(patience),
+            clock_ppm: run.clock_ppm,
             leader: None,
             generation: Generation(0),
             inherited: false,
             heard: SortedMap::new(),
         }
+    }
+
+    fn on_fault(&mut self, inflicted: &Inflicted) {
+        self.clock_ppm = inflicted.clock_ppm;
     }
 
     fn observed(&mut self, seen: &mut Seen<'_>) {
@@ -82,6 +85,8 @@ impl Checker for Silence {
 
     fn looked(&mut self, look: &Look<'_>, findings: &mut Findings) {
         let (Some(patience), Some(leader)) = (self.patience, self.leader) else { return };
+        // Its own clock may run slowly.
+        let patience = patience.scale(1_000_000 + u64::from(self.clock_ppm), 1_000_000);
         let patience = patience * if self.inherited { 2 } else { 1 };
         let awake = look.calm_since(leader).max(look.quorum_since);
         let silent = self.heard.iter().find(|(_, heard)| {

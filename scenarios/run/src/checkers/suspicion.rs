@@ -12,7 +12,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
-use super::checker::{Checker, Conditions, Seen};
+use super::checker::{Checker, Conditions, Inflicted, Seen};
 use super::finding::{ClusterFinding, Finding, Invariant, Subject, Witness};
 use crate::scenario::DetectorKind;
 
@@ -45,6 +45,10 @@ impl Checker for Suspicions {
             deploy_timeout: cluster.deploy_timeout,
             restoring: SortedMap::new(),
         }
+    }
+
+    fn on_fault(&mut self, inflicted: &Inflicted) {
+        self.clock_ppm = inflicted.clock_ppm;
     }
 
     fn observed(&mut self, seen: &mut Seen<'_>) {

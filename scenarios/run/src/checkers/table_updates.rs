@@ -6,13 +6,15 @@
 //! lack it.
 //!
 //! Does not verify: conditional writes of a value that was written before. An increment that its
-//! worker sent again may count twice or more often, and so may a copy that the network made, if the
-//! node that took the first has died: it remembers nothing.
+//! worker sent again may count again. So may each copy that the network made, if it reaches a node
+//! that has restarted since it took the first: the node remembers nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_engine::api::topology::ComponentKind;
+use stormglass_engine::message::table::TableRequestId;
 use stormglass_engine::observation::Observation;
+use stormglass_engine::observation::detail::Detail;
 use stormglass_engine::observation::table::TableEvent;
 use stormglass_engine::table::rows::RowKey;
 use stormglass_sim::node::NodeId;
@@ -29,8 +31,8 @@ const TABLE: Subject = Subject::Role(Role::Table);
 pub(crate) struct TableUpdates {
     /// Whether who reads a counter asks a replica that has what was acknowledged.
     sees_written: bool,
-    /// Whether a copy of an increment may count.
-    repeats: bool,
+    /// By node and request: the incarnation that has taken an increment last.
+    taken: BTreeMap<(NodeId, (NodeId, TableRequestId, u32)), u32>,
     /// By component: whether it is a bolt.
     bolts: Vec<bool>,
     looked_up: BTreeSet<RowKey>,
@@ -95,7 +97,7 @@ impl Checker for TableUpdates {
         let table = &run.scenario.table;
         TableUpdates {
             sees_written: overlap(table.write, table.read, &run.scenario),
-            repeats: run.repeats,
+            taken: BTreeMap::new(),
             bolts: run
                 .dataflow
                 .topology
@@ -141,7 +143,7 @@ impl Checker for TableUpdates {
                 let Counter { sent, .. } =
                     self.counters.get(&RowKey { table, key }).copied().unwrap_or_default();
                 let least = if self.sees_written { least + sent.1 } else { sent.1 };
-                let is_off = value < least || value > sent.0 && !self.repeats;
+                let is_off = value < least || value > sent.0;
                 if is_off {
                     let (found, most) = (value, sent.0);
                     let what = ClusterFinding::CounterOff { table, key, found, least, most };
@@ -167,6 +169,13 @@ impl Checker for TableUpdates {
                 }
             }
             _ => {}
+        }
+    }
+
+    fn on_detail(&mut self, node: NodeId, detail: &Detail) {
+        let &Detail::Increment { request, incarnation, counter, number } = detail else { return };
+        if self.taken.insert((node, request), incarnation).is_some_and(|last| last != incarnation) {
+            add(&mut self.counters.entry(counter).or_default().sent, number);
         }
     }
 

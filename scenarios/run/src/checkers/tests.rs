@@ -14,6 +14,7 @@ mod direct;
 mod excuses;
 mod expiry;
 mod in_flight;
+mod media;
 mod mini;
 mod orders;
 mod outputs;
@@ -33,7 +34,7 @@ use stormglass_sim::fault::DamageKind;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
-use super::checker::Conditions;
+use super::checker::{Conditions, Inflicted};
 use super::evaluation::dataflow::Dataflow;
 use super::finding::Name;
 use super::{Checkers, Common, Recovery};
@@ -79,11 +80,8 @@ pub(super) fn conditions_of(topology: &Arc<Topology>, log: &InputLog) -> Conditi
         coordinators: vec![NodeId::new(0, 9)],
         stores: (20..23).map(|at| NodeId::new(at, 7)).collect(),
         receiver: NodeId::new(30, 7),
-        destroys: false,
-        trims: false,
-        repeats: false,
+        may_destroy: false,
         clock_ppm: 0,
-        clocks_jump: false,
         retention: None,
         // Histories restart without a reason.
         requests: vec![Instant::ZERO; 100],
@@ -119,6 +117,7 @@ fn judge(mini: &Mini, events: &[Event]) -> Checkers {
 /// The same when something is proved to be gone.
 fn judge_proved(events: &[Event], run: &Conditions, proofs: Vec<Proof>) -> Checkers {
     let mut checkers = Checkers::new(run);
+    checkers.inflict(Inflicted { destroyed: run.may_destroy, ..checkers.inflicted });
     for (at, event) in (1..).zip(events) {
         checkers.observed(Instant(at), event.node, &event.what);
     }

@@ -53,6 +53,7 @@ impl Run {
 
     #[inline(never)]
     fn look(&mut self, now: Instant) {
+        self.look_at_watermarks();
         let files = self.flawed_files();
         let calm = |node: &NodeId| self.disturbed.get(node).copied().unwrap_or(Instant::ZERO);
         let latest = |nodes: &[NodeId]| nodes.iter().map(calm).max().unwrap_or(Instant::ZERO);

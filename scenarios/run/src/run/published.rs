@@ -1,12 +1,16 @@
 //! The rows that the sinks of a run publish, and their comparison with the expected ones.
 
+use stormglass_engine::api::topology::Component;
+use stormglass_engine::api::value::Value;
+
 use super::{Run, Setup};
+use crate::checkers::evaluation::whole_input::RunEnd;
 use crate::checkers::finding::{Finding, Name, Subject, Violation};
 use crate::input::Loader;
 use crate::outcome::RunOutcome;
 use crate::problem::Problem;
-use crate::rows::{ExpectedRows, RowDifference, RowRecorder, RowRecording, SinkRows};
-use crate::scenario::Guarantee;
+use crate::rows::{ExpectedRows, RowDifference, RowField, RowRecorder, RowRecording, SinkRows};
+use crate::scenario::{Guarantee, Scenario};
 
 impl Setup {
     /// The same with the expected rows that its scenario names.
@@ -17,17 +21,26 @@ impl Setup {
 
     /// Whether all rows of at least one sink are needed.
     pub(super) fn needs_all_rows(&self) -> bool {
-        self.rows == RowRecording::All || !self.expected.is_empty()
+        self.rows == RowRecording::All || !self.expected.is_empty() || self.compares_visible_rows()
+    }
+
+    /// Whether visible rows are compared with the whole input, because no oracle computes them.
+    fn compares_visible_rows(&self) -> bool {
+        let Scenario { recovery, barriers, .. } = &*self.scenario;
+        let has_oracle = recovery.takes_checkpoints() && barriers.mode == Guarantee::ExactlyOnce;
+        self.topology.whole_input().is_some() && !has_oracle
     }
 
     /// A recorder of the rows that are asked for or expected; none if there are none.
     pub(super) fn row_recorder(&self) -> Option<Box<RowRecorder>> {
         let first = self.rows >= RowRecording::First;
-        if !first && self.expected.is_empty() {
+        if !first && !self.needs_all_rows() {
             return None;
         }
         let whole = |sink: &str| {
-            self.rows == RowRecording::All || self.expected.iter().any(|of| of.sink == sink)
+            self.rows == RowRecording::All
+                || self.expected.iter().any(|of| of.sink == sink)
+                || self.compares_visible_rows()
         };
         let mut recorder = RowRecorder::new(&self.scenario, &self.topology, first, whole);
         if let Some(savepoint) = self.from.as_ref().filter(|_| self.needs_all_rows()) {
@@ -41,6 +54,29 @@ impl Run {
     /// The changes that each sink has made visible so far, as far as [`Setup::rows`] asks for them.
     pub fn rows(&self) -> Vec<SinkRows> {
         self.world.watcher().rows.as_ref().map_or(Vec::new(), |recorder| recorder.rows())
+    }
+
+    /// Compares the tables of the sinks with those that the topology computes from the whole input.
+    pub(super) fn compare_with_whole_input(&mut self) {
+        let Setup { topology, plan, from, .. } = &*self.setup;
+        let visible = self.setup.compares_visible_rows().then(|| self.rows());
+        let outputs = |sink: &Component| {
+            let rows = visible.as_ref()?.iter().find(|rows| rows.sink == sink.name)?;
+            let has_kinds = sink.inputs.iter().all(|input| RowField::has_changes(topology, input));
+            let outputs = rows.changes.iter().map(|change| {
+                let kind = has_kinds.then(|| Value::from(change.kind.name()));
+                kind.into_iter().chain(change.row.values.iter().cloned()).collect()
+            });
+            Some(outputs.collect())
+        };
+        let observer = self.world.watcher_mut();
+        let generations = u64::from(observer.protocols.generations.generation.0);
+        observer.checkers.compare_tables(&RunEnd {
+            seed: plan.seed,
+            restarts: generations.saturating_sub(1).max(from.is_some().into()),
+            replayed: observer.metrics.flow_facts(0, 0).replayed,
+            outputs: &outputs,
+        });
     }
 
     /// Compares the tables of a run in which all other invariants hold with the expected ones.

@@ -34,6 +34,9 @@ impl Run {
         state.resolved = Some(Resolved { at: now, target: self.places.name(node), observation });
         let offsets = self.world.watcher().metrics.furthest().to_vec();
         let action = planned.action.clone();
+        let observer = self.world.watcher_mut();
+        observer.checkers.on_fault(&action);
+        observer.others.iter_mut().for_each(|(_, other)| other.checkers.on_fault(&action));
         let was_up = self.world.is_up(node);
         // A process that the trigger itself stopped is down already, and that was this fault.
         let stopped = observation.is_some() && !was_up && action.kind() == ActionKind::Crash;

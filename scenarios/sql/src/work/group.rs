@@ -35,7 +35,8 @@ impl Work for Grouping {
             return Ok(());
         }
         let end = self.end.map(|at| row[at].as_int().unwrap_or(i64::MAX) - 1);
-        if end.is_some_and(|end| end <= cx.now()) {
+        if let Some(end) = end.filter(|end| *end <= cx.now()) {
+            cx.drop_late(0, change, row, end);
             return Ok(());
         }
         let mut state = cx.take(&GROUP);

@@ -3,11 +3,12 @@
 use stormglass_engine::api::component::Outcome;
 use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::time::END;
+use stormglass_engine::api::time::{END, LateKind};
 use stormglass_engine::api::value::Value;
 
 use super::join::Matching;
 use super::{Context, RowKind, Work, packed, row};
+use crate::late::LateRow;
 
 /// Time, row, and whether it has had a partner, one after the other.
 const ROWS: [ValueState; 2] = [ValueState::new(0, "left"), ValueState::new(1, "right")];
@@ -52,6 +53,8 @@ impl Work for IntervalJoin {
         let Some(time) = one[self.times[side]].as_int() else { return Ok(()) };
         let (from, to) = (time - self.after[other], time + self.after[side]);
         let (mut has_partner, mut kept) = (false, Vec::new());
+        // Partners that are behind the watermark, too. Others like them may have expired.
+        let mut old_partners = Vec::new();
         let expired = self.expired(other, now);
         let all = cx.take(&ROWS[other]);
         for partner in all.chunks_exact(3) {
@@ -59,6 +62,7 @@ impl Work for IntervalJoin {
             let (found, mut joined) = (row(&partner[1]), partner[2] == Value::Bool(true));
             if (from..=to).contains(&at) && of.can(side, one) && of.fits(side, one, found)? {
                 (has_partner, joined) = (true, true);
+                old_partners.extend((time <= now && at <= now).then(|| found.to_vec()));
                 cx.emit(RowKind::Insert, of.both(side, one, Some(found)))?;
             }
             if at > expired {
@@ -68,6 +72,14 @@ impl Work for IntervalJoin {
             }
         }
         cx.put(&ROWS[other], kept);
+        if time <= now {
+            let has_effect = has_partner || now < to || self.outer[side];
+            let kind = if has_effect { LateKind::Processed } else { LateKind::Dropped };
+            // With such bounds, a row can expire before the watermark has reached it.
+            let partners = Some(old_partners).filter(|_| self.after[other] >= 0 || now >= to);
+            let late = LateRow::new(kind, side, RowKind::Insert, one);
+            LateRow { partners, partner_time: self.times[other], ..late }.report(time, cx);
+        }
         if now < to {
             let mut all = cx.take(&ROWS[side]);
             let is_first = all.is_empty();

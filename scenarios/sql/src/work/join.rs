@@ -238,6 +238,8 @@ impl Work for WindowJoin {
         if end > cx.now() {
             WINDOW[side].add(cx.bolt, packed(one));
             cx.set_timer(end);
+        } else {
+            cx.drop_late(side, RowKind::Insert, one, end);
         }
         Ok(())
     }

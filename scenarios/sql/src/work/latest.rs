@@ -67,6 +67,11 @@ impl Work for First {
 
     fn change(&self, _: usize, _: RowKind, one: &[Value], cx: &mut Context<'_>) -> Outcome {
         let before = cx.bolt.get(ROW).cloned().filter(|before| *before != Value::Null);
+        let time = self.time.and_then(|column| one[column].as_int());
+        if let Some(time) = time.filter(|time| *time < cx.now()) {
+            cx.drop_late(0, RowKind::Insert, one, time);
+            return Ok(());
+        }
         if before == Some(OUT) {
             return Ok(());
         }
@@ -74,9 +79,7 @@ impl Work for First {
             cx.bolt.put(ROW, OUT);
             return cx.emit(RowKind::Insert, one.to_vec());
         };
-        let Some(time) = one[column].as_int().filter(|time| *time >= cx.now()) else {
-            return Ok(());
-        };
+        let Some(time) = time else { return Ok(()) };
         if let Some(before) = before.as_ref().and_then(|before| row(before)[column].as_int()) {
             if before <= time || cx.bolt.bug(PlantedBug::FirstRowByArrival) {
                 return Ok(());

@@ -136,7 +136,10 @@ impl Work for OverTime {
 
     fn change(&self, _: usize, _: RowKind, one: &[Value], cx: &mut Context<'_>) -> Outcome {
         let Some(column) = self.time else { return self.give(0, &[packed(one)], cx) };
-        if let Some(time) = one[column].as_int().filter(|time| *time > self.late_until(cx)) {
+        let Some(time) = one[column].as_int() else { return Ok(()) };
+        if time <= self.late_until(cx) {
+            cx.drop_late(0, RowKind::Insert, one, time);
+        } else {
             let mut waiting = cx.take(&WAITING);
             waiting.extend([time.into(), packed(one)]);
             cx.put(&WAITING, waiting);

@@ -98,6 +98,7 @@ impl Work for Ranking {
         if let Some(end) = self.end {
             let end = one[end].as_int().unwrap_or(i64::MAX) - 1;
             if end <= cx.now() {
+                cx.drop_late(0, change, one, end);
                 return Ok(());
             }
             cx.set_timer(end);

@@ -3,9 +3,11 @@
 use stormglass_engine::api::component::Outcome;
 use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Declarer;
+use stormglass_engine::api::time::LateKind;
 use stormglass_engine::api::value::Value;
 
 use super::{Context, RowKind, Work, coded, kind_of, packed, row};
+use crate::late::LateRow;
 use crate::relation::{Order, compare};
 
 /// Rows whose time has not come.
@@ -27,7 +29,10 @@ impl Work for Sorting {
 
     fn change(&self, _: usize, _: RowKind, one: &[Value], cx: &mut Context<'_>) -> Outcome {
         let last = cx.bolt.get(LAST).and_then(Value::as_int).unwrap_or(i64::MIN);
-        if let Some(time) = one[self.order[0].column].as_int().filter(|time| *time > last) {
+        let Some(time) = one[self.order[0].column].as_int() else { return Ok(()) };
+        if time <= last {
+            cx.drop_late(0, RowKind::Insert, one, time);
+        } else {
             let mut waiting = cx.take(&WAITING);
             waiting.push(packed(one));
             cx.put(&WAITING, waiting);
@@ -82,7 +87,12 @@ impl Work for Sessions {
         }
         if end - 1 <= cx.now() {
             cx.put(&OPEN, all);
+            cx.drop_late(0, change, one, time);
             return Ok(());
+        }
+        if time <= cx.now() {
+            // It cannot join sessions that are over.
+            LateRow::new(LateKind::Note, 0, change, one).report(time, cx);
         }
         rows.extend([coded(change), packed(one)]);
         open.extend([start.into(), end.into(), packed(&rows)]);

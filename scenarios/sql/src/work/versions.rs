@@ -3,16 +3,21 @@
 use stormglass_engine::api::component::Outcome;
 use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Declarer;
+use stormglass_engine::api::time::LateKind;
 use stormglass_engine::api::value::Value;
 
 use super::join::Matching;
 use super::{Context, RowKind, Work, coded, kind_of, packed, row};
+use crate::late::LateRow;
 
 /// Of both sides, one after the other: time, kind and row. Left rows are in the order of their
 /// arrival, versions by time.
 const ROWS: [ValueState; 2] = [ValueState::new(0, "waiting"), ValueState::new(1, "versions")];
 /// The timer that is set.
 const TIMER: ValueState = ValueState::new(2, "timer");
+
+/// Added to the kind of a left row that came late.
+const CAME_LATE: i64 = RowKind::ALL.len() as i64;
 
 /// Joins each left row with the version that is valid at its time, once event time has reached it.
 #[derive(Clone, Debug)]
@@ -39,7 +44,13 @@ impl Work for VersionedJoin {
             return Ok(());
         }
         let Some(at) = one[self.times[side]].as_int() else { return Ok(()) };
-        let entry = [at.into(), coded(change), packed(one)];
+        let mut entry = [at.into(), coded(change), packed(one)];
+        if at <= cx.now() {
+            LateRow::new(LateKind::Processed, side, change, one).report(at, cx);
+            if side == 0 {
+                entry[1] = Value::Int(change as i64 + CAME_LATE);
+            }
+        }
         let mut all = cx.take(&ROWS[side]);
         if side == 0 {
             all.extend(entry);
@@ -73,8 +84,12 @@ impl Work for VersionedJoin {
             }
             let valid = versions.chunks_exact(3).take_while(|version| time(version) <= at).last();
             let valid = valid.filter(|version| kind_of(&version[1]).adds());
-            let change = kind_of(&entry[1]);
-            let of = &self.matching;
+            let code = entry[1].as_int().unwrap_or(0);
+            let (change, of) = (kind_of(&Value::Int(code % CAME_LATE)), &self.matching);
+            if code >= CAME_LATE {
+                let partners = Some(valid.iter().map(|of| row(&of[2]).to_vec()).collect());
+                LateRow { partners, ..LateRow::new(LateKind::Note, 0, change, one) }.report(at, cx);
+            }
             match valid.map(|version| row(&version[2])) {
                 Some(version) if of.can(0, one) && of.fits(0, one, version)? => {
                     cx.emit(change, of.both(0, one, Some(version)))?;

@@ -6,7 +6,7 @@ use serde_json::{Value as Json, json};
 use stormglass_engine::api::component::Record;
 use stormglass_engine::api::harness::TopologyHarness;
 use stormglass_engine::api::time::END;
-use stormglass_engine::api::topology::ReadRecord;
+use stormglass_engine::api::topology::{ReadRecord, WholeRun};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::Partition;
 use stormglass_sim::time::Instant;
@@ -221,7 +221,9 @@ fn changes(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
         let (spout, partition, watermark) = (spout.as_str(), Partition(0), *watermark);
         ReadRecord { spout, partition, record, watermark }
     });
-    let whole = topology.whole_input().and_then(|whole| whole.rows(&input.collect::<Vec<_>>()));
+    let (input, late) = (input.collect::<Vec<_>>(), harness.late());
+    let run = WholeRun { sink: "publish", input: &input, in_order: true, late: &late };
+    let whole = topology.whole_input().and_then(|whole| whole.table(&run).ok());
     if let Some(rows) = whole {
         let insert = |row: Vec<Value>| (0, change(&"+I".into(), &row));
         let (once, step) = (table(&rows.into_iter().map(insert).collect::<Vec<_>>()), table(&all));

@@ -6,7 +6,7 @@ use stormglass_engine::api::component::{
 };
 use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Stream;
-use stormglass_engine::api::time::TimeDomain;
+use stormglass_engine::api::time::{LateKind, TimeDomain};
 use stormglass_engine::api::topology::{Component, ComponentKind, Grouping, Input, Topology};
 use stormglass_engine::api::tuple::{MessageId, Tuple};
 use stormglass_engine::api::value::Value;
@@ -88,6 +88,8 @@ pub(crate) trait Output {
     fn answer(&mut self) -> u64;
     /// The watermark of the task.
     fn watermark(&self) -> i64;
+    /// The bolt reports a late tuple.
+    fn late(&mut self, _kind: LateKind, _time: i64, _values: &[Value]) {}
 }
 
 impl<O: Output> Output for &mut O {
@@ -110,6 +112,9 @@ impl<O: Output> Output for &mut O {
     }
     fn watermark(&self) -> i64 {
         (**self).watermark()
+    }
+    fn late(&mut self, kind: LateKind, time: i64, values: &[Value]) {
+        (**self).late(kind, time, values);
     }
 }
 
@@ -142,7 +147,7 @@ impl<'a, O: Output> Execution<'a, O> {
     pub(crate) fn execute(mut self, bolt: &mut dyn Bolt, tuple: &Tuple<'_>) -> Outcome {
         bolt.execute(tuple, &mut self)?;
         match self.failed {
-            true => Err(ComponentError("it failed the tuple".into())),
+            true => Err(ComponentError::failed()),
             false => Ok(()),
         }
     }
@@ -251,6 +256,9 @@ impl<O: Output> BoltContext for Execution<'_, O> {
     }
     fn watermark(&self) -> i64 {
         self.out.watermark()
+    }
+    fn late(&mut self, kind: LateKind, time: i64, values: &[Value]) {
+        self.out.late(kind, time, values);
     }
     /// What is executed here need not be acked.
     fn ack(&mut self, _: MessageId) {}

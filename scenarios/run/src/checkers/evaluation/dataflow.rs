@@ -172,6 +172,16 @@ impl Dataflow {
         }
     }
 
+    /// Whether any bolt sets timers.
+    pub(crate) fn has_timers(&self) -> bool {
+        self.topology.components().iter().any(|of| of.timing.timers.is_some())
+    }
+    /// The components whose tuples lead to one.
+    pub(crate) fn upstream(&self, of: &Component) -> impl Iterator<Item = &Component> {
+        let both =
+            self.topology.components().iter().zip(&self.parts[usize::from(of.id.0)].upstream);
+        both.filter(|(_, leads)| **leads).map(|(component, _)| component)
+    }
     /// The component of a task, if there is such a task.
     pub(crate) fn component(&self, task: TaskId) -> Option<&Component> {
         let known = task != TaskId::BROKER && usize::from(task.0) < self.component_of.len();

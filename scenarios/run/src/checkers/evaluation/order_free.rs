@@ -26,40 +26,42 @@ use super::event_time::set_timer;
 use super::grouping::{Due, Way};
 use super::results::Results;
 use super::table::Table;
-use super::whole_input;
 use crate::checkers::checker::Findings;
 use crate::checkers::finding::{Finding, OutputRow, StateRow, UserText};
+use crate::outcome::Skipped;
 
 /// Compares the final state of a run and the results of its sinks, by component, with the
 /// order-free ones, as far as the topology declares that they are. To be called when all of the log
-/// is covered; `backwards` has taken it epoch by epoch. `published` is what there was before
-/// compaction.
+/// is covered; `backwards` has taken it epoch by epoch.
+///
+/// # Errors
+/// The reason, if they cannot be compared.
 pub(crate) fn compare(
     dataflow: &Arc<Dataflow>,
-    (log, published, backwards): (&InputLog, Option<&InputLog>, Option<&Pass>),
+    (log, backwards): (&InputLog, Option<&Pass>),
     (state, results): (&[Option<Arc<Table>>], &[Results]),
     watermarks: &Watermarks,
     findings: &mut Findings,
-) {
+) -> Result<(), Skipped> {
     let outputs_too = dataflow.topology.has_commutative_outputs();
-    // Sources that were idle did not hold time back: what came of them later depends on when.
-    let depends = |table: &Arc<Table>| !table.again.is_empty() || table.overtaken;
-    let depends = log.endless || state.iter().flatten().any(depends);
-    if !depends {
-        whole_input::compare(dataflow, (log, published), results, watermarks, findings);
-    }
-    if outputs_too && dataflow.topology.components().iter().any(|of| of.timing.timers.is_some()) {
-        if !depends {
-            let pass = Pass::in_time(dataflow, log, watermarks);
-            if pass.is_useful() {
-                pass.compare_results(results, |again| again.run_in_time(log), findings);
-            }
+    if outputs_too && dataflow.has_timers() {
+        let tables = || state.iter().flatten();
+        if log.endless {
+            return Err(Skipped::Endless);
+        } else if tables().any(|table| !table.again.is_empty()) {
+            return Err(Skipped::Reopened);
+        } else if tables().any(|table| table.overtaken) {
+            // Sources that were idle did not hold time back: results depend on when they woke.
+            return Err(Skipped::Overtaken);
         }
-        return;
+        let pass = Pass::in_time(dataflow, log, watermarks);
+        pass.has_result()?;
+        pass.compare_results(results, |again| again.run_in_time(log), findings);
+        return Ok(());
     }
     let differs = backwards.and_then(|pass| pass.compare_state(state));
     if !outputs_too && differs.is_none() {
-        return;
+        return backwards.map_or(Ok(()), Pass::has_result);
     }
     let mut pass = Pass::new(dataflow);
     if outputs_too {
@@ -70,9 +72,11 @@ pub(crate) fn compare(
         pass.compare_results(results, |again| again.run(log), findings);
     }
     let wrong = pass.compare_state(state).filter(|_| backwards.is_some() || pass.failed.is_some());
-    if let Some(what) = wrong.or(differs) {
-        findings.report(dataflow.subject_of(what.0), what.1, []);
+    match wrong.or(differs) {
+        Some(what) => findings.report(dataflow.subject_of(what.0), what.1, []),
+        None => pass.has_result()?,
     }
+    Ok(())
 }
 
 /// The first key in which two tables differ, as each of them has it.
@@ -156,8 +160,35 @@ pub(crate) fn fails_alone(
     let mut pass = Pass::new(dataflow);
     pass.matters.fill(true);
     pass.block(root, std::slice::from_ref(record));
-    let (component, _, error) = pass.failed?;
-    Some((component, error))
+    pass.failure()
+}
+
+/// The same for the whole input, with state and timers.
+pub(crate) fn fails_on_input(
+    dataflow: &Arc<Dataflow>,
+    log: &InputLog,
+) -> Option<(usize, ComponentError)> {
+    Pass::in_time(dataflow, log, &vec![Vec::new(); dataflow.parts.len()]).failure()
+}
+
+/// Number of tuples that these spouts make of the input with an event time after `watermark`.
+pub(crate) fn tuples_after(
+    dataflow: &Arc<Dataflow>,
+    log: &InputLog,
+    spouts: &[&Component],
+    watermark: i64,
+) -> u64 {
+    let mut all = 0;
+    for spout in spouts {
+        let mut pass = Pass::new(dataflow);
+        pass.matters.fill(true);
+        for (partition, log) in (0..=u16::MAX).map(Partition).zip(log.partitions.iter()) {
+            pass.step(spout, &[], (Root::new(partition, 0), log.records()));
+        }
+        let ahead = |inbox: &Vec<Waiting>| inbox.iter().filter(|of| of.time > watermark).count();
+        all += pass.inboxes.iter().map(ahead).max().unwrap_or(0) as u64;
+    }
+    all
 }
 
 impl Pass {
@@ -211,6 +242,21 @@ impl Pass {
     /// Whether it has a result.
     fn is_useful(&self) -> bool {
         !self.asked && self.failed.is_none()
+    }
+
+    /// The same, with the reason if it has none.
+    fn has_result(&self) -> Result<(), Skipped> {
+        match &self.failed {
+            _ if self.asked => Err(Skipped::UsesClock),
+            Some((.., error)) => Err(Skipped::FailsInOtherOrder { error: error.into() }),
+            None => Ok(()),
+        }
+    }
+
+    /// The component that failed and its error, unless that may depend on time or chance.
+    fn failure(self) -> Option<(usize, ComponentError)> {
+        let (component, _, error) = self.failed.filter(|_| !self.asked)?;
+        Some((component, error))
     }
 
     /// What the order has changed, compared with the state of a run; none if that depends on time
@@ -336,6 +382,7 @@ impl Pass {
             root: first,
             time: BEGINNING,
             watermark: BEGINNING,
+            untimed: None,
         };
         let components = dataflow.topology.components().iter().enumerate();
         let emitted = components.map(|(from, of)| match of_spouts.get(from) {
@@ -401,6 +448,8 @@ struct BlockReplay<'a> {
     root: Root,
     time: i64,
     watermark: i64,
+    /// The error of a spout that has emitted a tuple without an event time.
+    untimed: Option<ComponentError>,
 }
 
 impl BlockReplay<'_> {
@@ -423,6 +472,7 @@ impl BlockReplay<'_> {
             self.root = Root::new(first.partition(), offset);
             let own = remembered.get_mut(at..=at).unwrap_or_default();
             let outcome = spout.next(record, &mut Execution::new(&mut *self, None, own));
+            let outcome = outcome.and(self.untimed.take().map_or(Ok(()), Err));
             outcome.map_err(|error| (self.root, error))?;
         }
         Ok(())
@@ -540,10 +590,14 @@ impl Output for BlockReplay<'_> {
 impl BlockReplay<'_> {
     #[inline(never)]
     fn hand_on(&mut self, stream: u16, direct: Option<TaskId>, values: &[Value]) {
-        let BlockReplay { component, part, matters, ways, inboxes, arena, root, time, .. } =
-            &mut *self;
+        let BlockReplay {
+            component, part, matters, ways, inboxes, arena, root, time, untimed, ..
+        } = &mut *self;
         if let Some((_, field, _)) = component.timing.source.filter(|(of, ..)| of.0 == stream) {
-            *time = values[usize::from(field)].as_int().unwrap_or(BEGINNING);
+            match &values[usize::from(field)] {
+                Value::Int(found) => *time = *found,
+                other => *untimed = Some(component.no_event_time(other)),
+            }
         }
         let (root, at, arity, time) = (*root, arena.len() as u32, values.len() as u16, *time);
         let mut reached = false;

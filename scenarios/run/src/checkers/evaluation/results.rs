@@ -49,6 +49,10 @@ impl Results {
         let all = self.rows.keys().chain(other.rows.keys()).map(Vec::as_slice);
         all.filter(|row| self.rows.get(*row) != other.rows.get(*row)).collect()
     }
+    /// How often the table has a row.
+    pub(crate) fn times(&self, row: &[Value]) -> i64 {
+        self.rows.get(row).copied().unwrap_or(0)
+    }
 
     /// How many entries are missing or different in others.
     pub(crate) fn missing_in(&self, other: &Results) -> u64 {

@@ -22,14 +22,14 @@ use stormglass_engine::observation::{Observation, Resource};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
-use super::mechanism::Mechanism;
+use super::mechanism::{Evaluated, Mechanism};
 use crate::budget::{Destroyed, Proof};
-use crate::checkers::checker::{Conditions, Findings, Seen};
+use crate::checkers::checker::{Conditions, Findings, Inflicted, Seen};
 use crate::checkers::evaluation::dataflow::Dataflow;
 use crate::checkers::evaluation::order_free;
 use crate::checkers::finding::{Finding, Invariant, Subject, Witness};
 use crate::checkers::pending::Pending;
-use crate::outcome::{DuplicateFacts, LateRecord, ReopenedWindow, Why};
+use crate::outcome::{CheckKind, DuplicateFacts, ReopenedWindow, Skipped, Why};
 use crate::scenario::{Guarantee, StateBackend};
 
 pub(crate) mod chunks;
@@ -65,8 +65,7 @@ use staging::{Published, Staging};
 pub(crate) struct Barriers {
     dataflow: Arc<Dataflow>,
     log: InputLog,
-    /// All that was published, if it was compacted.
-    published: Option<InputLog>,
+    guarantee: Guarantee,
     /// Whether state has every record exactly once. Otherwise duplicates are allowed, and nothing
     /// else.
     exact: bool,
@@ -129,7 +128,7 @@ impl Barriers {
             stopped: false,
             dataflow,
             log,
-            published: run.published.clone(),
+            guarantee: run.scenario.guarantee,
         }
     }
 
@@ -220,7 +219,7 @@ impl Barriers {
     #[cold]
     fn unreadable(&mut self, checkpoint: CheckpointId, seen: &mut Seen<'_>) {
         let Barriers { restores, retained, .. } = self;
-        if !restores.unreadable(retained.destroys, seen) {
+        if !restores.unreadable(retained.destroyed, seen) {
             return self.oracle.go_blind();
         }
         self.snapshots.gone(checkpoint);
@@ -442,21 +441,38 @@ impl Mechanism for Barriers {
         self.expiry.finish(dataflow, now, findings);
         if self.retained.lost {
             // Every copy was destroyed: what is missing is excused, and the end says so.
-            return;
+            for check in
+                [CheckKind::NoLoss, CheckKind::NoDuplicate, CheckKind::State, CheckKind::Outputs]
+            {
+                findings.note(check, Err(Skipped::CheckpointsLost));
+            }
+            return findings.note_any_order(dataflow, Err(Skipped::CheckpointsLost));
         }
         self.lineage.finish(&oracle.covered(), findings);
-        if oracle.blind {
-            return;
-        }
-        oracle.outputs.finish(dataflow, findings);
-        if self.uncovered().is_none() {
+        findings.note_guarantee(self.guarantee);
+        let followed = match (oracle.blind, self.exact) {
+            (false, _) => Ok(()),
+            (true, false) => Err(Skipped::NoOracle),
+            (true, true) if self.restores.stranded => Err(Skipped::CheckpointsLost),
+            (true, true) => Err(Skipped::AfterViolation),
+        };
+        findings.note(CheckKind::State, followed.clone());
+        findings.note(CheckKind::Outputs, followed.clone());
+        let any_order = followed.and_then(|()| {
+            self.oracle.outputs.finish(&self.dataflow, findings);
+            if self.uncovered().is_some() {
+                return Err(Skipped::Unfinished);
+            }
             self.direct.finish(&self.dataflow, findings);
             let of_run = (&self.oracle.tables[..], &self.oracle.results[..]);
-            let backwards = self.oracle.backwards.as_deref();
-            let watermarks = &self.oracle.watermarks;
-            let input = (&self.log, self.published.as_ref(), backwards);
-            order_free::compare(&self.dataflow, input, of_run, watermarks, findings);
-        }
+            let input = (&self.log, self.oracle.backwards.as_deref());
+            order_free::compare(&self.dataflow, input, of_run, &self.oracle.watermarks, findings)
+        });
+        findings.note_any_order(&self.dataflow, any_order);
+    }
+
+    fn on_fault(&mut self, inflicted: &Inflicted) {
+        self.retained.destroyed = inflicted.destroyed;
     }
 
     fn pending(&self) -> Option<Pending> {
@@ -504,8 +520,14 @@ impl Mechanism for Barriers {
         self.oracle.reopened()
     }
 
-    fn late(&self) -> &[LateRecord] {
-        &self.oracle.late
+    fn evaluated(&self) -> Option<Evaluated<'_>> {
+        let Oracle { results, watermarks, late, blind, .. } = &self.oracle;
+        (!blind).then_some(Evaluated { results, watermarks, late })
+    }
+
+    fn has_finished(&self) -> bool {
+        // The oracle knows the outputs that are not visible yet.
+        self.uncovered().is_none() && (!self.oracle.blind || self.pending().is_none())
     }
 
     fn receiver_destroyed(&mut self, log: &Destroyed) {

@@ -25,7 +25,7 @@ use crate::checkers::evaluation::dataflow::Dataflow;
 use crate::checkers::finding::{Finding, Invariant, TupleId, Written};
 use crate::checkers::marks::{Records, Track, duplicates};
 use crate::checkers::pending::Pending;
-use crate::outcome::DuplicateFacts;
+use crate::outcome::{CheckKind, DuplicateFacts, Skipped};
 
 #[cfg(test)]
 mod tests;
@@ -298,10 +298,18 @@ impl Mechanism for Changelog {
     }
 
     fn finish(&mut self, findings: &mut Findings) {
-        if self.pending().is_some() {
-            return;
+        let finished = self.pending().is_none();
+        if finished {
+            self.find_lost(findings);
         }
-        self.find_lost(findings);
+        findings.note(CheckKind::NoLoss, finished.then_some(()).ok_or(Skipped::Unfinished));
+        findings.note(CheckKind::NoDuplicate, Ok(()));
+        findings.note(CheckKind::State, Err(Skipped::StateNotObserved));
+        findings.note(
+            CheckKind::Outputs,
+            (!self.values.blind).then_some(()).ok_or(Skipped::NotRepeated),
+        );
+        findings.note_any_order(&self.dataflow, Err(Skipped::NeedsCheckpoints));
     }
 
     fn pending(&self) -> Option<Pending> {

@@ -7,10 +7,22 @@ use stormglass_sim::time::Instant;
 
 use super::barriers::snapshot::{CheckerSnapshot, Withheld};
 use crate::budget::{Destroyed, Proof};
-use crate::checkers::checker::{Findings, Seen};
+use crate::checkers::checker::{Findings, Inflicted, Seen};
+use crate::checkers::evaluation::order_free::Watermarks;
+use crate::checkers::evaluation::results::Results;
 use crate::checkers::finding::Witness;
+use crate::checkers::late::Late;
 use crate::checkers::pending::Pending;
-use crate::outcome::{DuplicateFacts, LateRecord, ReopenedWindow, Why};
+use crate::outcome::{DuplicateFacts, ReopenedWindow, Why};
+
+/// The results of an oracle.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Evaluated<'a> {
+    /// By component.
+    pub(crate) results: &'a [Results],
+    pub(crate) watermarks: &'a Watermarks,
+    pub(crate) late: &'a [Late],
+}
 
 /// Follows the records of a run, and checks what its recovery mechanism promises.
 ///
@@ -43,7 +55,9 @@ pub(crate) trait Mechanism {
     /// Takes note of the rows that a database has in the end, as it would tell them after a
     /// restart.
     fn tables(&mut self, _rows: &[Witness], _findings: &mut Findings) {}
-    /// Checks what needs the whole run.
+    /// A fault has struck.
+    fn on_fault(&mut self, _inflicted: &Inflicted) {}
+    /// Checks what needs the whole run, and lists the checks that ran and those that did not.
     fn finish(&mut self, findings: &mut Findings);
 
     /// What is missing until the whole input has its effect.
@@ -62,9 +76,13 @@ pub(crate) trait Mechanism {
         Vec::new()
     }
 
-    /// What bolts with timers said was too late for them, up to the last completed checkpoint.
-    fn late(&self) -> &[LateRecord] {
-        &[]
+    /// The results of the oracle up to the last completed checkpoint, if it has followed the run.
+    fn evaluated(&self) -> Option<Evaluated<'_>> {
+        None
+    }
+    /// Whether sources have read the whole input, and its effects are durable.
+    fn has_finished(&self) -> bool {
+        self.pending().is_none()
     }
 
     /// The log of the receiver was destroyed.

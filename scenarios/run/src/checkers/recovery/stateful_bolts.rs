@@ -35,12 +35,12 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
 use super::mechanism::Mechanism;
-use crate::checkers::checker::{Conditions, Findings, Seen};
+use crate::checkers::checker::{Conditions, Findings, Inflicted, Seen};
 use crate::checkers::evaluation::dataflow::Dataflow;
 use crate::checkers::finding::{ClusterFinding, Finding, Invariant};
 use crate::checkers::marks::{Records, duplicates};
 use crate::checkers::pending::Pending;
-use crate::outcome::DuplicateFacts;
+use crate::outcome::{CheckKind, DuplicateFacts, Skipped};
 use crate::scenario::{Guarantee, Medium, RecoveryMechanism};
 
 pub(crate) use crate::checkers::recovery::barriers::lineage::Track;
@@ -65,6 +65,7 @@ pub(crate) struct StatefulBolts {
     replayed: Option<Replayed>,
     /// A tree is not given up before this is over, by true time.
     patience: Span,
+    message_timeout: Span,
     generation: Generation,
     /// By task.
     tasks: Vec<Keyed>,
@@ -125,6 +126,11 @@ struct Book {
     lost: u64,
 }
 
+/// The true time in which a timeout can expire on a clock that is fast by `clock_ppm` millionths.
+fn patience(timeout: Span, clock_ppm: u32) -> Span {
+    timeout.scale(1_000_000 - u64::from(clock_ppm).min(500_000), 1_000_000)
+}
+
 impl Book {
     /// An update took effect.
     fn count(&mut self, Update { root, child, from }: Update) {
@@ -173,10 +179,10 @@ impl StatefulBolts {
             Book { done: tracks, state, excused, ..Book::default() }
         };
         let timeout = run.scenario.acking.message_timeout;
-        let clock_ppm = u64::from(run.clock_ppm).min(500_000);
         let tasks = usize::from(dataflow.topology.tasks()) + 1;
         StatefulBolts {
-            patience: timeout.scale(1_000_000 - clock_ppm, 1_000_000),
+            patience: patience(timeout, run.clock_ppm),
+            message_timeout: timeout,
             commits: !replays && run.scenario.recovery != RecoveryMechanism::Acking,
             at_most_once: run.scenario.guarantee == Guarantee::AtMostOnce,
             replayed: replays.then(|| Replayed::new(&run.log, run.scenario.replay.window)),
@@ -570,6 +576,16 @@ impl Mechanism for StatefulBolts {
         if self.at_most_once || self.replayed.is_some() {
             self.count_lost(findings);
         }
+        let guarantee =
+            if self.at_most_once { Guarantee::AtMostOnce } else { Guarantee::AtLeastOnce };
+        findings.note_guarantee(guarantee);
+        findings.note(CheckKind::State, Err(Skipped::NoOracle));
+        findings.note(CheckKind::Outputs, Err(Skipped::NoOracle));
+        findings.note_any_order(&self.dataflow, Err(Skipped::NeedsCheckpoints));
+    }
+
+    fn on_fault(&mut self, inflicted: &Inflicted) {
+        self.patience = patience(self.message_timeout, inflicted.clock_ppm);
     }
 
     fn pending(&self) -> Option<Pending> {

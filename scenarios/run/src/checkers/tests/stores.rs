@@ -29,7 +29,7 @@ fn judge_by(mini: &Mini, events: &[Event], fenced_stores: usize, proofs: Vec<Pro
         (scenario.cluster.stores, scenario.store.replication) = (fenced_stores as u16, 1);
         scenario.checkpoint.retained = 2;
     });
-    judge_proved(events, &Conditions { destroys, ..run }, proofs)
+    judge_proved(events, &Conditions { may_destroy: destroys, ..run }, proofs)
 }
 
 /// Each invariant that is broken, and how.

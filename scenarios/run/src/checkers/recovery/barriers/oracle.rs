@@ -35,7 +35,8 @@ use crate::checkers::evaluation::order_free::{Pass, Watermarks};
 use crate::checkers::evaluation::results::Results;
 use crate::checkers::evaluation::table::{Table, encode_values};
 use crate::checkers::finding::Finding;
-use crate::outcome::{LateRecord, ReopenedWindow};
+use crate::checkers::late::Late;
+use crate::outcome::ReopenedWindow;
 
 mod collector;
 mod complaints;
@@ -61,7 +62,7 @@ pub(crate) struct Oracle {
     /// By component: which watermarks its inputs met, if results are compared by event time.
     pub(crate) watermarks: Watermarks,
     /// What bolts said was too late for them.
-    pub(crate) late: Vec<LateRecord>,
+    pub(crate) late: Vec<Late>,
     /// By task: what it has of its own in the newest generation.
     stages: Vec<Stage>,
     generation: Generation,
@@ -91,7 +92,7 @@ pub(crate) struct Inherited {
     times: Vec<Option<SpoutTime>>,
     remembered: Vec<Vec<Value>>,
     watermarks: Watermarks,
-    late: Vec<LateRecord>,
+    late: Vec<Late>,
     results: Vec<Results>,
     backwards: Option<Box<Pass>>,
     blind: bool,

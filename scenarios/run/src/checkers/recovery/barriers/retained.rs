@@ -22,7 +22,9 @@ use crate::scenario::Operation;
 /// since.
 #[derive(Clone, Debug)]
 pub(crate) struct Retained {
-    pub(crate) destroys: bool,
+    /// Whether the plan has faults that destroy durable data, and whether one of them has struck.
+    may_destroy: bool,
+    pub(crate) destroyed: bool,
     /// Whether there is a sink that shows again what is written again.
     repeats: bool,
     /// Whether there can be more than one. The checkpoint before a savepoint is retained beside it.
@@ -43,7 +45,8 @@ impl Retained {
         let mut operations = run.scenario.operations.iter();
         let most = run.scenario.checkpoint.retained;
         Retained {
-            destroys: run.destroys,
+            may_destroy: run.may_destroy,
+            destroyed: false,
             repeats,
             several: most > 1 || operations.any(|spec| spec.operation == Operation::Savepoint {}),
             kept: Retention::new(most),
@@ -59,7 +62,7 @@ impl Retained {
         lineage: &Lineage,
         oracle: &Oracle,
     ) {
-        if self.destroys && self.several {
+        if self.may_destroy && self.several {
             self.kept.push(checkpoint, kind, Box::new((lineage.clone(), oracle.clone())));
         }
     }
@@ -77,8 +80,8 @@ impl Retained {
 
     /// No checkpoint is left to start from.
     pub(crate) fn lost(&mut self) {
-        self.lost = self.destroys;
-        if self.destroys {
+        self.lost = self.destroyed;
+        if self.destroyed {
             self.undecided = Some(Why::AllCheckpointsDestroyed);
         }
     }

@@ -1,7 +1,9 @@
 //! Where the oracle runs user code: its own collector, over lanes and arenas of its own.
 
-use stormglass_engine::api::time::BEGINNING;
-use stormglass_engine::api::topology::{Component, Grouping, Topology};
+use std::sync::Arc;
+
+use stormglass_engine::api::time::{BEGINNING, LateKind, LateTuple};
+use stormglass_engine::api::topology::{Component, Grouping};
 use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::model::ids::{Child, Root, TaskId};
 
@@ -13,7 +15,7 @@ use crate::checkers::evaluation::dataflow::{
 use crate::checkers::evaluation::grouping::{Due, Way};
 use crate::checkers::evaluation::order_free::Waiting;
 use crate::checkers::finding::TupleId;
-use crate::outcome::LateRecord;
+use crate::checkers::late::Late;
 
 /// A tuple under way.
 #[derive(Clone, Copy, Debug)]
@@ -124,7 +126,6 @@ pub(crate) enum Wrong {
 
 /// What one task emits with.
 pub(crate) struct Emitter<'a> {
-    pub(crate) topology: &'a Topology,
     pub(crate) part: &'a Part,
     pub(crate) component: &'a Component,
     /// By outlet.
@@ -136,7 +137,7 @@ pub(crate) struct Emitter<'a> {
     /// The task's index in its component.
     pub(crate) index: u16,
     /// What its component finds too late.
-    pub(crate) late: &'a mut Vec<LateRecord>,
+    pub(crate) late: &'a mut Vec<Late>,
 }
 
 /// What goes on during the executions of a task, one after the other.
@@ -182,6 +183,11 @@ impl Output for OracleCollector<'_> {
     }
     fn watermark(&self) -> i64 {
         self.watermark
+    }
+    fn late(&mut self, kind: LateKind, time: i64, values: &[Value]) {
+        let (bolt, watermark) = (self.emitter.component.name.clone(), self.watermark);
+        let tuple = LateTuple { bolt, kind, time, watermark, values: values.to_vec() };
+        self.emitter.late.push(Arc::new((self.root, tuple)));
     }
 
     #[inline(always)]
@@ -312,12 +318,7 @@ impl<'a> OracleCollector<'a> {
         let component = self.emitter.component;
         let fields = &component.streams[usize::from(self.emitter.part.late)].fields;
         let time = fields.index_of("time").and_then(|at| values[at].as_int());
-        self.emitter.late.push(LateRecord {
-            component: component.name.to_string(),
-            record: self.emitter.topology.record_name(self.root),
-            time: time.unwrap_or(BEGINNING),
-            watermark: self.watermark,
-        });
+        self.late(LateKind::Dropped, time.unwrap_or(BEGINNING), values);
     }
 
     /// Sends a tuple over an outlet. Whether it reached somebody.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stormglass_engine::api::component::{Bolt, Outcome, Spout};
 use stormglass_engine::api::time::{BEGINNING, TimeDomain, Timer};
-use stormglass_engine::api::topology::{Component, ComponentKind, Delivery};
+use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, WholeInput};
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::model::ids::{CheckpointId, Child, Partition, Root, TaskId};
@@ -189,7 +189,6 @@ impl Oracle {
         let mut arena = std::mem::take(&mut scratch.arenas[id]);
         let answers = replay.answers();
         let emitter = Emitter {
-            topology: &replay.dataflow.topology,
             part: &replay.dataflow.parts[id],
             component: replay.component,
             ways: &mut stage.ways,
@@ -593,6 +592,12 @@ impl EpochReplay<'_> {
         }
     }
 
+    /// The second computation of this sink's table, if there is one.
+    fn whole_input(&self) -> Option<&dyn WholeInput> {
+        let topology = &self.dataflow.topology;
+        topology.whole_input().filter(|_| topology.is_computed(self.component))
+    }
+
     /// A sink task: what has to become visible.
     #[inline(never)]
     fn sink(
@@ -603,7 +608,7 @@ impl EpochReplay<'_> {
     ) -> Judged<Vec<Output>> {
         let mut outputs = Vec::with_capacity(self.pieces().map(<[Entry]>::len).sum());
         let feeds = Feed::all(&self.dataflow.topology, self.component);
-        let whole = self.dataflow.topology.whole_input();
+        let whole = self.whole_input();
         for mut rest in self.pieces() {
             while !rest.is_empty() {
                 let (entries, lane, at) = self.receive(lanes, &mut rest)?;
@@ -636,6 +641,7 @@ impl EpochReplay<'_> {
         let (keyed, adds) = (is(Delivery::Idempotent), is(Delivery::Aggregating));
         let (mut outputs, mut sums, mut gathered) = (Vec::new(), Vec::new(), Vec::new());
         let feeds = Feed::all(&self.dataflow.topology, self.component);
+        let whole = self.whole_input();
         for entry in self.pieces().flatten() {
             let (_, lane, at) = self.receive(lanes, &mut std::slice::from_ref(entry))?;
             let sent = &lanes[lane].sent[at];
@@ -650,7 +656,7 @@ impl EpochReplay<'_> {
             }
             let key = if keyed { key } else { 0 };
             outputs.push((key, (entry.root, entry.child, fingerprint(values))));
-            if let Some(whole) = self.dataflow.topology.whole_input() {
+            if let Some(whole) = whole {
                 results.change(whole.change(values));
             }
         }

@@ -1,0 +1,62 @@
+//! The first line of a report claims only what was checked, and agrees with the exit code.
+
+use serde_json::{Value, json};
+
+use crate::program::Folder;
+
+/// A folder with the scenario `q.toml`: a query over these records.
+fn query(test: &str, sql: &str, records: &str) -> Folder {
+    let folder = Folder::new(test);
+    let input = "input = { rate = \"2/s\", partitions = 1, csv.file = \"in.csv\" }";
+    let topology = format!("topology.name = \"q\"\ntopology.sql = \"\"\"{sql}\"\"\"");
+    folder.write("q.toml", &format!("name = \"q\"\n{input}\n{topology}\n"));
+    folder.write("in.csv", &format!("header\n{records}"));
+    folder
+}
+
+/// A text with single blanks, wherever its lines were broken.
+fn flat(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn a_result_that_was_not_compared_is_not_called_equal() {
+    let sql = "CREATE TABLE t (k INT, v INT); SELECT k, FIRST_VALUE(v) FROM t GROUP BY k";
+    let folder = query("not_compared", sql, "1,1\n1,2\n");
+    let page = flat(&folder.run(&["run", "q.toml", "--html", "q.html"]).out);
+    assert!(!page.contains("equal to the oracle") && page.contains("was not compared"), "{page}");
+    let campaign = flat(&folder.run(&["campaign", "q.toml", "--seeds", "2"]).out);
+    for text in [page, folder.read("q.html"), campaign] {
+        assert!(text.contains("depends on the order of arrival: FIRST_VALUE"), "{text}");
+    }
+    let all: Value = serde_json::from_str(&folder.run(&["run", "q.toml", "--json"]).out).unwrap();
+    let checks = all["checks"].as_array().unwrap();
+    assert!(checks.contains(&json!({ "check": "no-loss", "ran": true })), "{checks:?}");
+    let whole = checks.iter().find(|of| of["check"] == "whole-input").unwrap();
+    assert_eq!([&whole["ran"], &whole["reason"]], [&json!(false), &json!("abstained")]);
+}
+
+#[test]
+fn late_rows_of_a_query_are_in_reports_and_sweeps() {
+    let folder = Folder::new("late_rows");
+    folder.write("late.toml", include_str!("../../../tests/cases/sql-late-rows.toml"));
+    folder.write("sql-late-rows.csv", include_str!("../../../tests/cases/sql-late-rows.csv"));
+    let page = flat(&folder.run(&["run", "late.toml"]).out);
+    assert!(page.contains("1 late record, dropped p0@2 was"), "{page}");
+    let sweep = "stormglass sweep late.toml --vary input.partitions=1,2 --seeds 1 \
+                 --measure late --measure completeness";
+    let table = folder.shell(sweep).out;
+    assert!(table.contains("25") && table.contains("75"), "{table}");
+}
+
+#[test]
+fn the_first_line_of_a_rescaled_run_is_about_both_halves() {
+    let sql = "CREATE TABLE t (k INT); SELECT k, COUNT(*) FROM t GROUP BY k";
+    for (last, first_line, code) in
+        [("2", "holds: before and after", 0), ("x", "not judged: after", 2)]
+    {
+        let folder = query("rescaled_halves", sql, &format!("{}{last}\n", "1\n".repeat(30)));
+        let ended = folder.run(&["run", "q.toml", "--rescale", "group=3"]);
+        assert!(ended.out.starts_with(first_line) && ended.code == Some(code), "{ended:?}");
+    }
+}

@@ -1,0 +1,361 @@
+//! The verdict says what was checked: whole-input comparisons, late rows, warnings, and errors of
+//! the job.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use stormglass_engine::api::builder::TopologyBuilder;
+use stormglass_engine::api::component::{Outcome, Record, Spout, SpoutContext};
+use stormglass_engine::api::stream::Declarer;
+use stormglass_engine::api::time::WatermarkStrategy;
+use stormglass_engine::api::topology::{ReadRecord, WholeInput};
+use stormglass_engine::api::value::Value;
+use stormglass_engine::api::window::{COUNT, Window};
+use stormglass_engine::planted::PlantedBug;
+use stormglass_scenarios::checkers::finding::{Finding, Name};
+use stormglass_scenarios::outcome::{Cause, CheckKind, RunOutcome, Skipped, Warning, Why};
+use stormglass_scenarios::run::Setup;
+use stormglass_scenarios::scenario::Scenario;
+use stormglass_scenarios::topologies::Registry;
+use stormglass_sim::time::Span;
+use stormglass_tests::runs::{assert_holds, draw, numbers};
+
+const EXACT: [&[&str]; 5] = [
+    &[],
+    &["checkpoint.alignment=unaligned"],
+    &["recovery=micro-batches"],
+    &["recovery=changelog"],
+    &["recovery=active-replication"],
+];
+const AT_LEAST_ONCE: [&[&str]; 4] = [
+    &["guarantee=at-least-once", "checkpoint.mode=at-least-once"],
+    &["guarantee=at-least-once", "recovery=stateful-bolts"],
+    &["guarantee=at-least-once", "recovery=acking"],
+    &["guarantee=at-least-once", "recovery=replay"],
+];
+const CRASH: &str = "[[fault]]\nat = \"40%..60%\"\ncrash = { who = \"worker\" }";
+
+fn mechanisms() -> impl Iterator<Item = &'static [&'static str]> {
+    EXACT.into_iter().chain(AT_LEAST_ONCE)
+}
+
+/// A scenario whose files all have these contents.
+fn setup(text: &str, file: &str, settings: &[&str], registry: &Registry, seed: u64) -> Setup {
+    let scenario = Scenario::parse_with(text, "verdict.toml", settings);
+    let scenario = Arc::new(scenario.unwrap_or_else(|problem| panic!("{problem}")));
+    let load = |_: &str| Ok(Cow::Owned(file.to_string()));
+    Setup::new(&scenario, registry, &load, seed).unwrap_or_else(|problem| panic!("{problem}"))
+}
+
+/// A query over these records. `more` is appended to the scenario.
+fn query(sql: &str, records: &str, settings: &[&str], more: &str, seed: u64) -> Setup {
+    let text = format!(
+        "name = \"q\"\ninput = {{ rate = \"20/s\", partitions = 1, csv.file = \"in.csv\" }}\n\
+         topology.name = \"q\"\ntopology.sql = \"\"\"{sql}\n\"\"\"\n{more}"
+    );
+    setup(&text, &format!("header\n{records}"), settings, &Registry::default(), seed)
+}
+
+/// A topology in Rust over these records.
+fn job(topology: fn() -> TopologyBuilder, records: &str, settings: &[&str]) -> RunOutcome {
+    let text = "name = \"j\"\ntopology.name = \"j\"\n\
+                input = { rate = \"1/s\", partitions = 1, csv.file = \"in.csv\" }";
+    let registry = Registry::default().with("j", topology);
+    setup(text, &format!("header\n{records}"), settings, &registry, 0).run()
+}
+
+fn why(outcome: &RunOutcome) -> &Why {
+    &outcome.unjudged().unwrap_or_else(|| panic!("{:?}", outcome.verdict)).why
+}
+
+#[test]
+fn a_wrong_table_is_found_under_every_mechanism() {
+    let sql = "CREATE TABLE t (k INT);
+        SELECT * FROM (SELECT k, COUNT(*) AS n FROM t GROUP BY k) ORDER BY n, k LIMIT 1";
+    for settings in mechanisms() {
+        let mut setup = query(sql, "1\n2\n3\n1\n", settings, "", 0);
+        let clean = setup.clone().run();
+        assert_holds(&clean);
+        assert!(clean.checked(CheckKind::WholeInput), "{settings:?}: {:?}", clean.checks);
+        setup.bugs.push(PlantedBug::RankForgetsOthers);
+        let outcome = setup.run();
+        let found = outcome.violations().first().map(|of| of.finding.name());
+        // An oracle finds it before the end.
+        let differs =
+            found.is_some() && (clean.checked(CheckKind::State) || found == Some("table-differs"));
+        assert!(differs, "{settings:?}: {:?}", outcome.verdict);
+    }
+}
+
+#[test]
+fn after_repeated_records_only_a_job_without_state_is_compared() {
+    let records: String = (0..100).map(|n| format!("{}\n", n % 7)).collect();
+    for settings in AT_LEAST_ONCE {
+        let run = |select: &str| {
+            let sql = format!("CREATE TABLE t (k INT); {select}");
+            let outcome = query(&sql, &records, settings, CRASH, 1).run();
+            assert_holds(&outcome);
+            outcome
+        };
+        assert!(run("SELECT k + 1 FROM t").checked(CheckKind::WholeInput), "{settings:?}");
+        let counts = run("SELECT k, COUNT(*) FROM t GROUP BY k");
+        let skipped = counts.skipped(CheckKind::WholeInput);
+        assert!(matches!(skipped, Some(Skipped::EffectsRepeated { .. })), "{skipped:?}");
+    }
+}
+
+#[test]
+fn a_result_that_depends_on_the_order_of_arrival_says_so() {
+    let sql = "CREATE TABLE t (k INT, v INT); SELECT k, LAST_VALUE(v) FROM t GROUP BY k";
+    let outcome = query(sql, "1,1\n1,2\n", &[], "", 0).run();
+    assert_holds(&outcome);
+    let Some(Skipped::Abstained { reason }) = outcome.skipped(CheckKind::WholeInput) else {
+        panic!("{:?}", outcome.checks)
+    };
+    assert!(reason.0.contains("order of arrival: LAST_VALUE"), "{reason}");
+}
+
+#[test]
+fn a_late_row_is_listed_under_every_mechanism() {
+    let text = include_str!("../../cases/sql-late-rows.toml");
+    let file = include_str!("../../cases/sql-late-rows.csv");
+    for settings in mechanisms() {
+        let outcome = setup(text, file, settings, &Registry::default(), 0).run();
+        assert_holds(&outcome);
+        assert!(outcome.checked(CheckKind::WholeInput), "{settings:?}: {:?}", outcome.checks);
+        let late: Vec<_> = outcome.late.iter().map(|of| (&*of.record, of.dropped)).collect();
+        assert_eq!((outcome.flow.late, &late[..]), (1, &[("p0@2", true)][..]), "{settings:?}");
+    }
+}
+
+const TIMED_TABLES: &str = "
+    CREATE TABLE a (k INT, v INT, t TIMESTAMP(3), WATERMARK FOR t AS t - INTERVAL '1' SECOND);
+    CREATE TABLE b (k INT, v INT, t TIMESTAMP(3), WATERMARK FOR t AS t - INTERVAL '1' SECOND);
+    CREATE TABLE r (k INT, v INT, t TIMESTAMP(3), WATERMARK FOR t AS t,
+        PRIMARY KEY (k) NOT ENFORCED) WITH ('changelog-mode' = 'upsert');
+    CREATE VIEW wa AS SELECT * FROM TABLE(TUMBLE(TABLE a, DESCRIPTOR(t), INTERVAL '2' SECOND));
+    CREATE VIEW wb AS SELECT * FROM TABLE(TUMBLE(TABLE b, DESCRIPTOR(t), INTERVAL '2' SECOND));";
+
+/// One query for each operator that meets late rows.
+const TIMED_QUERIES: [&str; 15] = [
+    "SELECT k, window_end, SUM(v) FROM wa GROUP BY k, window_start, window_end",
+    "SELECT window_end, COUNT(*) FROM TABLE(HOP(TABLE a, DESCRIPTOR(t), INTERVAL '1' SECOND,
+        INTERVAL '3' SECOND)) GROUP BY window_start, window_end",
+    "SELECT k, window_start, window_end, SUM(v) FROM TABLE(SESSION(TABLE a PARTITION BY k,
+        DESCRIPTOR(t), INTERVAL '2' SECOND)) GROUP BY k, window_start, window_end",
+    "SELECT k, v, SUM(v) OVER (PARTITION BY k ORDER BY t) FROM a",
+    "SELECT v, t FROM a ORDER BY t",
+    "SELECT v FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY MOD(v, 40) ORDER BY t) AS n FROM a)
+        WHERE n = 1",
+    "SELECT v FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY window_start, window_end
+        ORDER BY v DESC) AS n FROM wa) WHERE n <= 2",
+    "SELECT x.v, y.v FROM wa x FULL JOIN wb y
+        ON x.k + 1 = y.k AND x.window_start = y.window_start AND x.window_end = y.window_end",
+    "SELECT a.v, b.v FROM a JOIN b
+        ON a.k = b.k AND b.t BETWEEN a.t - INTERVAL '2' SECOND AND a.t + INTERVAL '1' SECOND",
+    "SELECT a.v, b.v FROM a FULL JOIN b
+        ON a.k = b.k AND b.t BETWEEN a.t AND a.t + INTERVAL '1' SECOND",
+    "SELECT a.k, COUNT(*), SUM(b.v) FROM a LEFT JOIN b
+        ON a.k = b.k AND b.t BETWEEN a.t - INTERVAL '3' SECOND AND a.t GROUP BY a.k",
+    "SELECT a.v, r.v FROM a JOIN r FOR SYSTEM_TIME AS OF a.t ON a.k = r.k",
+    "SELECT a.v, r.v FROM a LEFT JOIN r FOR SYSTEM_TIME AS OF a.t ON a.k = r.k",
+    "SELECT COUNT(*) FROM wa GROUP BY window_start, window_end
+        UNION ALL SELECT COUNT(*) FROM wa GROUP BY window_start, window_end",
+    "SELECT v, SUM(v) OVER (PARTITION BY k ORDER BY t ROWS BETWEEN 2 PRECEDING AND CURRENT ROW)
+        FROM a",
+];
+
+/// Records of the three tables, a fifth of them up to 8 s old. No two have the same time.
+fn disordered(seed: u64) -> String {
+    let record = |n: u64| {
+        let draw = |name, bound| draw(name, seed << 16 | n, bound);
+        let table = ["a", "a", "b", "r,+U"][draw("table", 4) as usize];
+        let age = if draw("late", 5) == 0 { draw("age", 40) } else { 0 };
+        let time = (n + 40 - age) * 200 + n;
+        let (k, seconds, millis) = (draw("key", 3), time / 1_000, time % 1_000);
+        format!("{table},{k},{n},2026-01-01 00:00:{seconds:02}.{millis:03}\n")
+    };
+    (0..160).map(record).collect()
+}
+
+/// `LATE_ROWS=100` tries more inputs.
+#[test]
+fn late_rows_are_left_out_of_the_comparison() {
+    for seed in numbers("LATE_ROWS", 0..2) {
+        for (number, select) in (seed as usize..).zip(TIMED_QUERIES) {
+            let (sql, settings) = (format!("{TIMED_TABLES}{select}"), EXACT[number % EXACT.len()]);
+            let outcome = query(&sql, &disordered(seed), settings, CRASH, seed).run();
+            let case = format!("seed {seed}, {settings:?}: {select}");
+            assert_eq!(outcome.violations(), [], "{case}");
+            assert!(outcome.checked(CheckKind::WholeInput), "{case}: {:?}", outcome.checks);
+            assert!(
+                seed >= 2 || (1..40).contains(&outcome.flow.late),
+                "{case}: {:?}",
+                outcome.late
+            );
+        }
+    }
+}
+
+#[test]
+fn a_late_row_hides_no_wrong_result() {
+    let sql =
+        "CREATE TABLE t (k INT, v INT, t TIMESTAMP(3), WATERMARK FOR t AS t - INTERVAL '5' SECOND);
+        SELECT v FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY t) AS n FROM t)
+        WHERE n = 1";
+    let at = |(k, second): (u32, u32)| format!("{k},{second},2026-01-01 00:00:{second}\n");
+    let records = [(1, 22), (1, 21), (2, 40), (3, 10), (2, 41)].map(at).concat();
+    let mut setup = query(sql, &records, &["input.rate=1/s", "recovery=changelog"], "", 0);
+    setup.bugs.push(PlantedBug::FirstRowByArrival);
+    let outcome = setup.run();
+    assert_eq!(outcome.flow.late, 1);
+    let [violation] = outcome.violations() else { panic!("{:?}", outcome.verdict) };
+    assert!(matches!(violation.finding, Finding::TableDiffers { rows: 2, .. }), "{violation:?}");
+}
+
+#[test]
+fn a_watermark_that_stands_still_is_named() {
+    let text = include_str!("../../cases/stuck-watermark.toml");
+    let file = include_str!("../../cases/stuck-watermark.csv");
+    for settings in mechanisms() {
+        let setup = setup(text, file, settings, &Registry::default(), 0);
+        let rates = setup.topology.find("rates").unwrap().id;
+        let outcome = setup.run();
+        assert_holds(&outcome);
+        assert_eq!(outcome.skipped(CheckKind::WholeInput), Some(&Skipped::Endless));
+        let [Warning::NothingPublished { .. }, Warning::WatermarkStands { spout, newest, .. }] =
+            &outcome.warnings[..]
+        else {
+            panic!("{settings:?}: {:?}", outcome.warnings)
+        };
+        assert_eq!((*spout, newest), (rates, &Some(Name("2026-01-01 00:00:00.000".into()))));
+    }
+}
+
+/// Emits the number in a record as its time; null if there is none.
+#[derive(Clone, Debug)]
+struct Times;
+
+impl Spout for Times {
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.stream(&["page", "time"]);
+    }
+    fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
+        out.emit(&["home".into(), record.text.parse().map_or(Value::Null, Value::Int)]);
+        Ok(())
+    }
+}
+
+fn views() -> TopologyBuilder {
+    let mut builder = TopologyBuilder::new("views");
+    builder.spout("times", Times, 2).watermarks("time", WatermarkStrategy::bounded(Span::ZERO));
+    let views = Window::tumbling(Span::secs(5)).aggregate(&["page"], "time", ("views", COUNT));
+    builder.bolt("views", views, 1).fields("times", &["page"]);
+    builder.sink("publish", 1).shuffle("views");
+    builder
+}
+
+#[test]
+fn a_partition_that_held_the_watermark_for_long_is_named() {
+    let records = |second: fn(u64) -> u64| -> String {
+        (0..30).map(|n| format!("{}\n{}\n", n * 2_000, second(n))).collect()
+    };
+    assert_eq!(job(views, &records(|n| n * 2_000), &["input.partitions=2"]).warnings, []);
+    let outcome = job(views, &records(|_| 7), &["input.partitions=2"]);
+    let [Warning::WatermarkStood { partition: 1, time, .. }] = &outcome.warnings[..] else {
+        panic!("{:?}", outcome.warnings)
+    };
+    assert!(*time > Span::secs(20), "{time}");
+}
+
+#[test]
+fn a_record_that_cannot_be_used_ends_the_run_at_once() {
+    let plain = "CREATE TABLE t (k INT); SELECT 6 / k FROM t";
+    let timed = "CREATE TABLE t (k INT, t TIMESTAMP(3), WATERMARK FOR t AS t);
+        SELECT k, t FROM t ORDER BY t";
+    for settings in mechanisms() {
+        let sql = |sql, records| query(sql, records, settings, "", 0).run();
+        let table = [
+            (sql(plain, "1\nx\n3\n"), "x", "`k` is INT"),
+            (sql(plain, "1\n0\n3\n"), "0", "zero"),
+            (sql(timed, "1,2026-01-01 00:00:00\n2,\n"), "2,", "no event time"),
+            (job(views, "1\nnever\n", settings), "never", "no event time"),
+        ];
+        for (outcome, record, reason) in table {
+            let Why::RecordFails { offset: 1, text, error, .. } = why(&outcome) else {
+                panic!("{settings:?}: {:?}", outcome.verdict)
+            };
+            assert!(text.0 == record && error.0.contains(reason), "{text}: {error}");
+            assert_eq!(outcome.errors[0].times, 1, "{settings:?}");
+        }
+    }
+}
+
+#[test]
+fn an_error_that_needs_state_is_reported_as_it_is() {
+    let sql = "CREATE TABLE t (k INT, t TIMESTAMP(3), WATERMARK FOR t AS t);
+        SELECT 1 / (COUNT(*) - 2) FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(t), INTERVAL '1' HOUR))
+        GROUP BY window_start, window_end";
+    let records = "1,2026-01-01 00:00:00\n2,2026-01-01 00:00:01\n";
+    for settings in EXACT {
+        let outcome = query(sql, records, settings, "", 0).run();
+        let Why::BoltFails { error, .. } = why(&outcome) else { panic!("{:?}", outcome.verdict) };
+        assert!(error.0.contains("zero"), "{error}");
+        assert_eq!(outcome.unjudged().map(|of| of.cause), Some(Cause::JobFailed));
+        assert!(outcome.errors.iter().map(|of| of.times).sum::<u64>() <= 4, "{settings:?}");
+    }
+}
+
+/// A check that does as the first record says.
+#[derive(Debug)]
+struct Moody;
+
+impl WholeInput for Moody {
+    fn change<'a>(&self, output: &'a [Value]) -> (i64, &'a [Value]) {
+        (1, &output[1..])
+    }
+    fn rows(&self, input: &[ReadRecord<'_>]) -> Option<Vec<Vec<Value>>> {
+        match input[0].record.text.as_str() {
+            "1" => Some(vec![vec![1.into()]]),
+            "2" => Some(Vec::new()),
+            "3" => None,
+            _ => panic!("the books do not balance"),
+        }
+    }
+}
+
+fn audited() -> TopologyBuilder {
+    let mut builder = TopologyBuilder::new("audited");
+    builder.spout("times", Times, 1);
+    builder.sink("archive", 1).shuffle("times");
+    builder.sink("publish", 1).shuffle("times").key(&["time"]);
+    builder.whole_input(Arc::new(Moody));
+    builder
+}
+
+#[test]
+fn a_check_of_the_user_passes_differs_abstains_or_panics() {
+    let idempotent: &[&str] = &["topology.sinks.publish=idempotent"];
+    for settings in mechanisms().chain([idempotent]) {
+        let [passes, differs, abstains, panics] =
+            ["1", "2", "3", "4"].map(|record| job(audited, record, settings));
+        assert_holds(&passes);
+        assert!(passes.checked(CheckKind::WholeInput), "{settings:?}");
+        assert_eq!(passes.skipped(CheckKind::WholeInput), Some(&Skipped::NoReference));
+        assert_eq!(differs.violations()[0].finding.name(), "table-differs");
+        assert_holds(&abstains);
+        assert!(!abstains.checked(CheckKind::WholeInput));
+        let Finding::CheckPanicked { message, .. } = &panics.violations()[0].finding else {
+            panic!("{:?}", panics.verdict)
+        };
+        assert_eq!(message.0, "the books do not balance");
+    }
+}
+
+#[test]
+fn a_run_that_holds_says_whether_its_planted_bug_was_reached() {
+    let mut setup = query("CREATE TABLE t (k INT); SELECT k FROM t", "1\n", &[], "", 0);
+    setup.bugs.push(PlantedBug::RankForgetsOthers);
+    let bug = Name("rank-forgets-others".into());
+    assert_eq!(setup.run().warnings, [Warning::BugNotReached { bug }]);
+}
