@@ -15,7 +15,7 @@ use stormglass_sim::time::Span;
 use crate::cluster::{Cluster, ReplacementSettings};
 use crate::coordinator::rebalance::Tally;
 use crate::coordinator::schedule::Scheduler;
-use crate::event_time::progress::PartitionTime;
+use crate::event_time::progress::{AlignedPartition, PartitionTime};
 use crate::message::{Credit, Deployment, Message, not_to, to};
 use crate::model::ids::{Attempt, Generation, TaskId};
 use crate::names::{Probe, Site};
@@ -182,6 +182,16 @@ impl Worker {
             Role::Source(source) => Some((task.body.id, source.times())),
             _ => None,
         })
+    }
+
+    /// The partitions whose watermarks its sources align.
+    pub fn aligned_partitions(&self) -> impl Iterator<Item = AlignedPartition> {
+        let tasks = self.job.iter().flat_map(|job| &job.tasks);
+        let sources = tasks.filter_map(|task| match &task.body.role {
+            Role::Source(source) => Some(source),
+            _ => None,
+        });
+        sources.flat_map(|source| source.aligned_partitions())
     }
 
     /// Reacts to one event.
@@ -509,7 +519,13 @@ impl Worker {
         if assignment.generation <= self.generation() {
             return;
         }
-        let tasks = self.cancel(cx);
+        let missed_one = assignment.generation.0 > self.generation().0 + 1;
+        let mut tasks = self.cancel(cx);
+        let recovery = &self.cluster.recovery;
+        if missed_one && recovery.acking().is_some() && !recovery.follows() {
+            // Others may have read on meanwhile. At most once, a source asks where they have come.
+            tasks.retain(|task| !matches!(task.body.role, Role::Source(_)));
+        }
         let ReplacementSettings { deploy, load, .. } = self.cluster.control.replacement;
         let load = if core::mem::replace(&mut self.loaded, true) { Span::ZERO } else { load };
         cx.spend(MAIN, deploy + load);

@@ -8,6 +8,8 @@
 
 use alloc::vec::Vec;
 
+use stormglass_sim::time::Span;
+
 use crate::api::time::{BEGINNING, END, WatermarkStrategy};
 use crate::event_time::clock::{Mark, are_idle, lowest};
 use crate::model::codec::{Decode, Encode};
@@ -40,8 +42,19 @@ pub struct PartitionTime {
     pub ended: bool,
 }
 
+/// A partition whose spout aligns watermarks, and that is not idle.
+#[derive(Clone, Copy, Debug)]
+pub struct AlignedPartition {
+    /// The record that is read next.
+    pub next: Root,
+    /// Its own watermark.
+    pub watermark: i64,
+    /// How far it may be ahead of the slowest partition.
+    pub drift: Span,
+}
+
 impl PartitionTime {
-    fn watermark(&self, disorder: i64) -> i64 {
+    pub(crate) fn watermark(&self, disorder: i64) -> i64 {
         match self.highest {
             _ if self.ended => END,
             None => BEGINNING,

@@ -17,7 +17,7 @@ use crate::api::component::{Record, Spout};
 use crate::api::topology::Component;
 use crate::api::value::Value;
 use crate::cluster::Recovery;
-use crate::event_time::progress::{PartitionTime, SourceProgress};
+use crate::event_time::progress::{AlignedPartition, PartitionTime, SourceProgress};
 use crate::message::Message;
 use crate::message::fetch::{Fetch, Records};
 use crate::model::checkpoint::Barrier;
@@ -316,6 +316,11 @@ impl Source {
         if let Some(time) = &mut self.time {
             time.slowest = slowest;
         }
+    }
+
+    /// Its partitions whose watermarks are aligned.
+    pub(crate) fn aligned_partitions(&self) -> impl Iterator<Item = AlignedPartition> {
+        self.positions.iter().filter_map(|next| self.time.as_ref()?.aligned(*next))
     }
 
     /// The poll timer fired.

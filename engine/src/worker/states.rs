@@ -74,14 +74,22 @@ impl States {
     }
 
     /// A fingerprint of all of them.
-    pub(crate) fn print(&mut self) -> u64 {
+    ///
+    /// The operator state at `without` is left out.
+    pub(crate) fn print(&mut self, without: Option<u16>) -> u64 {
         let mut mixer = Mixer::new();
         for part in self.keyed().map(KeyedState::snapshot).unwrap_or_default().iter() {
             let name = u64::from(part.group.0) << 32 | u64::from(part.keys);
             mixer.pair(name, part.data.fingerprint());
         }
-        if let Some(operator) = &mut self.operator {
-            mixer.word(operator.snapshot().fingerprint());
+        match (&mut self.operator, without) {
+            (None, _) => {}
+            (Some(operator), None) => mixer.word(operator.snapshot().fingerprint()),
+            (Some(operator), Some(slot)) => {
+                let mut rest = operator.clone();
+                rest.update(slot, &mut |cell| *cell = Value::Null);
+                mixer.word(rest.snapshot().fingerprint());
+            }
         }
         mixer.finish64()
     }

@@ -502,6 +502,7 @@ fn every_reason_has_its_sentence() {
             verdict: Name("broken (no-loss)".to_string()),
         },
         Why::LeftInactive,
+        Why::HeldByAlignment { partition: Partition(1), by: Partition(0) },
         Why::SubmittedUnjudged {
             topology: Name("page-views".to_string()),
             verdict: Name("not judged (overloaded)".to_string()),

@@ -164,6 +164,8 @@ pub(crate) struct Checkers {
     stuck: Option<Standstill>,
     /// Why the input kept the run from finishing, if that was proved.
     excused: Option<Unjudged>,
+    /// Why the job's own settings keep it from reading all of its input.
+    pub(crate) held: Option<Why>,
 }
 
 impl Checkers {
@@ -179,6 +181,7 @@ impl Checkers {
             findings: Findings::default(),
             stuck: None,
             excused: None,
+            held: None,
         }
     }
 
@@ -429,7 +432,7 @@ impl Checkers {
 
     /// What nobody can judge, though nothing wrong was found in it.
     pub(crate) fn unjudged(&self) -> Option<Unjudged> {
-        if let Some(why) = self.common.undecided() {
+        if let Some(why) = self.common.undecided().or(self.held.as_ref()) {
             return Some(Unjudged::undecided(why.clone()));
         }
         if let Some((_, why)) = self.failure() {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
-use stormglass_engine::model::ids::{CheckpointId, ComponentId, Root, TaskId};
+use stormglass_engine::model::ids::{CheckpointId, ComponentId, Partition, Root, TaskId};
 use stormglass_engine::observation::{AbortReason, Observation, Suspicion};
 use stormglass_sim::hash::Digest;
 use stormglass_sim::node::NodeId;
@@ -277,6 +277,11 @@ named! {
     /// The topology was deactivated, and not activated again.
     LeftInactive = "left-inactive":
         "the topology was still deactivated when time was up",
+    /// Watermark alignment makes a partition wait for one that gets no more records.
+    HeldByAlignment { partition: Partition, by: Partition } = "held-by-alignment":
+        "{partition} is not read to its end: its spout aligns watermarks, and waits for {by}, \
+        which gets no more records; add `.idle_after(..)` to the watermarks, or remove \
+        `input.endless`",
     /// A topology that was submitted to the cluster is not judged.
     SubmittedUnjudged { topology: Name, verdict: Name } = "submitted-unjudged":
         "the submitted topology {topology} is {verdict}",

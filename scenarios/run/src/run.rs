@@ -566,9 +566,13 @@ impl Run {
         let failing = self.failing();
         self.overload = self.overloaded();
         let now = self.world.now();
+        let pending =
+            self.world.watcher().checkers.pending().filter(|_| self.complete_at.is_none());
+        let held = pending.and_then(|pending| self.held_by_alignment(pending));
         let observer = self.world.watcher_mut();
-        let pending = observer.checkers.pending().filter(|_| self.complete_at.is_none());
-        if let Some(pending) = pending.filter(|_| self.overload.is_none()) {
+        if let Some(why) = held {
+            observer.checkers.held = Some(why);
+        } else if let Some(pending) = pending.filter(|_| self.overload.is_none()) {
             let after = self.lull;
             let obstacle = observer.metrics.obstacle(&self.setup.scenario, &self.load, now);
             observer.checkers.progress(Standstill { after, pending, failing, obstacle });

@@ -116,6 +116,14 @@ fn an_idle_partition_causes_no_replay() {
 }
 
 #[test]
+fn a_partition_that_waits_for_a_silent_one_is_not_judged() {
+    let settings = ["input.endless=true"];
+    let unheld = judge(case("aligned-watermarks.toml", &settings));
+    let is_named = |text: &str| text.starts_with("p0 is not read") && text.contains("waits for p1");
+    assert!(matches!(&unheld, Err(Unheld::NotJudged(text)) if is_named(text)), "{unheld:?}");
+}
+
+#[test]
 fn look_ups_without_a_table_are_refused() {
     let settings =
         ["topology={ name = 'known-words' }", "recovery=acking", AT_LEAST_ONCE, "fault=[]"];

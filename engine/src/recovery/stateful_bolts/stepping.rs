@@ -106,7 +106,10 @@ impl Stepping {
         states: &mut States,
         env: &mut Env,
     ) {
-        let (task, generation, print) = (self.task, env.generation, states.print());
+        // A watermark that a restore forgets is no part of a version.
+        let clock = env.cluster.topology.component_of(self.task).timing.clock;
+        let print = states.print(clock.filter(|_| !env.cluster.checkpoint.event_time));
+        let (task, generation) = (self.task, env.generation);
         let told = Acking::Versioned { task, generation, version, how, print };
         env.cx.observe(Observation::Acking(told));
     }
@@ -218,7 +221,7 @@ impl Stepping {
         let done = match action {
             Action::Prepare => {
                 // Encoded before it is shared, so that the copy need not be again.
-                states.print();
+                states.print(None);
                 if !versions.prepare(txid, version, states) {
                     return self.report(&step, false, env);
                 }

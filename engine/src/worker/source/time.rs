@@ -7,7 +7,7 @@ use stormglass_sim::time::{Instant, Span};
 
 use crate::api::time::{END, WatermarkStrategy};
 use crate::api::topology::Component;
-use crate::event_time::progress::SourceProgress;
+use crate::event_time::progress::{AlignedPartition, SourceProgress};
 use crate::message::Message;
 use crate::message::fetch::Records;
 use crate::model::ids::{Child, Partition, Root, TaskId, Tree};
@@ -47,6 +47,14 @@ impl SourceTime {
     /// Whether sources wait for slower ones.
     pub(super) fn may_wait(&self) -> bool {
         self.strategy.drift.is_some()
+    }
+
+    /// Event time in the partition of a position, if it has to wait for others or they for it.
+    pub(super) fn aligned(&self, next: Root) -> Option<AlignedPartition> {
+        let mut awake = self.progress.partitions.iter().filter(|of| !of.idle);
+        let time = awake.find(|of| of.partition == next.partition())?;
+        let watermark = time.watermark(self.strategy.disorder.as_millis());
+        Some(AlignedPartition { next, watermark, drift: self.strategy.drift? })
     }
 
     /// Leaves out partitions that have to wait for slower ones, here or elsewhere.

@@ -21,7 +21,9 @@ use crate::budget::quorum;
 use crate::checkers::checker::{FreeTask, Look, ReplicaLook, TreeLook, UploadLook};
 use crate::checkers::files::FileLook;
 use crate::checkers::finding::Witness;
+use crate::checkers::pending::Pending;
 use crate::observer::RunObserver;
+use crate::outcome::Why;
 use crate::plan::PlannedFault;
 use crate::scenario::{ActionKind, Medium, NetworkSettings, Role};
 
@@ -130,10 +132,44 @@ impl Run {
         all
     }
 
+    /// Why sources wait for good, if they align their watermarks on a partition that has given its
+    /// last record and never ends.
+    pub(super) fn held_by_alignment(&self, pending: Pending) -> Option<Why> {
+        let (Pending::Records { partition, .. }
+        | Pending::Acknowledgements { partition, .. }
+        | Pending::Committed { partition, .. }) = pending
+        else {
+            return None;
+        };
+        let (log, newest) =
+            (&self.setup.log, self.world.watcher().protocols.generations.generation);
+        let mut all = Vec::new();
+        for node in self.places.each(Role::Worker) {
+            match self.world.process(node) {
+                Some(Node::Worker(worker)) if worker.generation() == newest => {
+                    all.extend(worker.aligned_partitions());
+                }
+                _ => {}
+            }
+        }
+        let slowest = all.iter().min_by_key(|of| of.watermark)?;
+        let by = slowest.next.partition();
+        let is_drained = slowest.next.offset() == log.partitions[usize::from(by.0)].len();
+        let waits = all.iter().any(|of| {
+            of.next.partition() == partition
+                && of.watermark > slowest.watermark.saturating_add(of.drift.as_millis())
+        });
+        (log.endless && is_drained && waits).then_some(Why::HeldByAlignment { partition, by })
+    }
+
     fn trees(&self) -> Vec<TreeLook> {
         let mut all = Vec::new();
         for node in self.places.each(Role::Worker) {
             let Some(Node::Worker(worker)) = self.world.process(node) else { continue };
+            // The reads of older generations are not counted, so their trees are not either.
+            if worker.generation() != self.world.watcher().protocols.generations.generation {
+                continue;
+            }
             all.extend(worker.trees().filter(|(_, trees)| *trees > 0).map(|(task, trees)| {
                 let read = self.world.watcher().metrics.executions(task);
                 TreeLook { task, node, trees, read }

@@ -11,6 +11,7 @@
 //! What came too late in the run does so here, too: each tuple meets the watermark that it met
 //! there.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_engine::api::component::{Bolt, ComponentError, Outcome, Record, Spout};
@@ -111,11 +112,34 @@ pub(crate) struct Waiting {
     pub(crate) time: i64,
 }
 
-/// By component: the watermark that tuples of a record met, where there was one.
+/// By component: the watermarks that tuples met, where there was one.
 pub(crate) type Watermarks = Vec<Vec<Met>>;
 
-/// A record whose tuple met a watermark, and that.
-pub(crate) type Met = (Root, i64);
+/// The watermark that a tuple met at a bolt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Met {
+    /// Fingerprint of its input and values. In another order, only that tells the tuple: a join or
+    /// a timer emits it for another record.
+    tuple: u64,
+    pub(crate) watermark: i64,
+    pub(crate) root: Root,
+}
+
+impl Met {
+    pub(crate) fn new(root: Root, (input, values): (u16, &[Value]), watermark: i64) -> Met {
+        Met { tuple: Met::tuple(input, values), watermark, root }
+    }
+
+    fn tuple(input: u16, values: &[Value]) -> u64 {
+        fingerprint(values).wrapping_add(input.into())
+    }
+
+    /// The watermark of a tuple, of which `seen` equal ones have come before. `all` is sorted.
+    fn watermark_of(all: &[Met], tuple: u64, seen: usize) -> i64 {
+        let met = all.get(all.partition_point(|met| met.tuple < tuple) + seen);
+        met.filter(|met| met.tuple == tuple).map_or(BEGINNING, |met| met.watermark)
+    }
+}
 
 /// The topology, as far as records have gone through.
 #[derive(Clone, Debug)]
@@ -491,16 +515,20 @@ impl BlockReplay<'_> {
         if let Some(table) = &table {
             table.prefetch(inbox.len(), inbox.iter().map(|tuple| tuple.hash));
         }
+        let mut seen: BTreeMap<u64, usize> = BTreeMap::new();
         // With event time, timers may be due between any two.
         for run in inbox.chunk_by(|a, b| a.input == b.input && met.is_none()) {
-            let Waiting { root, input, time, .. } = run[0];
+            let Waiting { input, time, at, arity, .. } = run[0];
+            let feed = &feeds[usize::from(input)];
             if let Some(met) = met {
                 self.call(bolt, table.as_deref_mut(), own, time.saturating_sub(1))?;
-                let known = met.binary_search_by_key(&root, |(root, _)| *root);
-                let known = known.map_or(BEGINNING, |at| met[at].1);
+                let values = &emitted[feed.from][at as usize..][..usize::from(arity)];
+                let tuple = Met::tuple(input, values);
+                let seen = seen.entry(tuple).or_default();
+                let known = Met::watermark_of(met, tuple, *seen);
+                *seen += 1;
                 (self.time, self.watermark) = (time, known.max(time.saturating_sub(1)));
             }
-            let feed = &feeds[usize::from(input)];
             let table = table.as_deref_mut().filter(|_| feed.keyed);
             let outcome = self.tuples(bolt, run, (feed, emitted[feed.from]), (table, own));
             outcome.map_err(|error| (self.root, error))?;

@@ -176,7 +176,8 @@ impl WholeInputCheck {
             let evaluated = recovery.evaluated().map(|of| &of.watermarks[usize::from(bolt.id.0)]);
             let reported = late.iter().filter(|late| late.1.bolt == bolt.name);
             let reported = reported.map(|late| (late.0, late.1.watermark));
-            for (root, watermark) in evaluated.into_iter().flatten().copied().chain(reported) {
+            let evaluated = evaluated.into_iter().flatten().map(|met| (met.root, met.watermark));
+            for (root, watermark) in evaluated.chain(reported) {
                 let highest = met.entry(root).or_insert(BEGINNING);
                 *highest = (*highest).max(watermark);
             }

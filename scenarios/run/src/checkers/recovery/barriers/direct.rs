@@ -256,7 +256,17 @@ impl Direct {
     /// At the end of a run whose whole input is covered: the rows are the oracle's.
     pub(crate) fn finish(&self, dataflow: &Dataflow, findings: &mut Findings) {
         self.sums.finish(dataflow, findings);
-        let stale = self.stale().next().filter(|_| self.exactly_once);
+        // Timers in processing time write on after the last checkpoint, which the oracle has seen.
+        let mut ahead = BTreeSet::new();
+        for (task, written) in (0..=u16::MAX).map(TaskId).zip(&self.written) {
+            let Some((component, _)) = of_component(dataflow, task) else { continue };
+            ahead.extend(written.iter().map(|(key, (.., print))| ((component, *key), *print)));
+        }
+        let is_explained =
+            |key, row: &Row| self.is_rolled_back(key, row) || ahead.contains(&(key, row.print));
+        let stale = self
+            .stale()
+            .find(|(key, row)| self.exactly_once && !ahead.contains(&(**key, row.print)));
         if let Some((&(component, key), row)) = stale {
             let (component, generation) = (ComponentId(component), row.generation);
             let what = Finding::RowRolledBack { component, key, generation };
@@ -264,7 +274,7 @@ impl Direct {
         }
         for (&(component, key), &((root, _, expected), _)) in &self.due {
             let row = self.rows.get(&(component, key));
-            if row.is_some_and(|row| self.is_rolled_back((component, key), row)) {
+            if row.is_some_and(|row| is_explained((component, key), row)) {
                 continue;
             }
             let component = ComponentId(component);
@@ -280,7 +290,7 @@ impl Direct {
         let stranger = self
             .rows
             .iter()
-            .find(|(key, row)| !self.due.contains_key(key) && !self.is_rolled_back(**key, row));
+            .find(|(key, row)| !self.due.contains_key(key) && !is_explained(**key, row));
         if let Some((&(component, key), row)) = stranger {
             let (component, generation) = (ComponentId(component), row.generation);
             let what = Finding::RowUnexpected { component, key, generation };

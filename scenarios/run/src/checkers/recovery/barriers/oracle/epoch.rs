@@ -395,7 +395,13 @@ impl EpochReplay<'_> {
                         }
                     } else {
                         if let Some(met) = met.as_mut().filter(|_| out.watermark > BEGINNING) {
-                            met.extend(entries.iter().map(|entry| (entry.root, out.watermark)));
+                            met.extend(inputs.clone().map(|(entry, sent)| {
+                                Met::new(
+                                    entry.root,
+                                    (sent.input, sent.values(arena)),
+                                    out.watermark,
+                                )
+                            }));
                         }
                         twin.take_if(|twin| twin.is_done());
                         let table = table.as_deref_mut().filter(|_| feed.keyed);
