@@ -193,7 +193,7 @@ const OPERATION: &[Alternative] = alternatives! {
 const FAULT: &[Alternative] = alternatives! {
     "none", 1: [],
     "worker crashes", 4: ["fault = [{ at = '20%..80%', crash = { who = 'worker-1' } }]"],
-    "workers crash", 2: ["fault = [{ at = '10%..80%', times = 3, crash = { who = 'worker' } }]"],
+    "workers crash", 2: ["fault = [{ at = '20%..80%', times = 3, crash = { who = 'worker' } }]"],
     "worker pauses", 1:
         ["fault = [{ at = '20%..70%', pause = { who = 'worker-1', for = '1s..15s' } }]"],
     "worker is isolated", 1:
@@ -216,7 +216,8 @@ const FAULT: &[Alternative] = alternatives! {
 
 /// A service crashes, and a worker before or after it.
 fn with_a_worker(draft: &mut Draft<'_>, service: &str) {
-    let crash =
-        |who| format!("{{ at = '20%..80%', crash = {{ who = '{who}', down = '200ms..2s' }} }}");
-    draft.set("fault", format!("[\n    {},\n    {},\n]", crash(service), crash("worker-1")));
+    let first =
+        format!("{{ at = '20%..80%', crash = {{ who = '{service}', down = '200ms..2s' }} }}");
+    let second = "{ at = '20%..80%', crash = { who = 'worker-1' } }";
+    draft.set("fault", format!("[\n    {first},\n    {second},\n]"));
 }

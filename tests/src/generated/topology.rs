@@ -318,10 +318,16 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
         graph.add(&name, "spout", draft.between(1, 2), &[topic.to_string()], watermarks);
         graph.emits(name, false);
     }
+    let wanted = draft.weighted("operators", &[("any", 3, 0), ("order-free", 1, ORDER_FREE)]);
     let mut all = u8::MAX;
     for number in 1..=draft.between(1, 5) {
         let is_left = |of: &&Operator| of.name != "route" || !draft.has(("operator", "route"));
-        let left: Vec<_> = OPERATORS.iter().filter(is_left).map(|of| (of.name, 1, of)).collect();
+        let left: Vec<_> = OPERATORS
+            .iter()
+            .filter(|of| of.is & wanted == wanted)
+            .filter(is_left)
+            .map(|of| (of.name, 1, of))
+            .collect();
         let operator = draft.weighted("operator", &left);
         graph.grow(draft, number, operator);
         all &= operator.is;
@@ -337,7 +343,6 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
     draft.set("topology.name", "'generated'");
     draft.set("topology.settings.components", format!("[\n{}]", graph.components.concat()));
     if all & ORDER_FREE != 0 {
-        draft.choose("declaration", &["commutative outputs"]);
         draft.set("topology.settings.commutative-outputs", true);
     }
 }

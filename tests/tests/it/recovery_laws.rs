@@ -119,6 +119,8 @@ fn with_one_fault(number: u64) -> (GeneratedJob, Vec<String>, u64) {
         let mut settings = [stretched(&job, seconds), with_interval(interval)].concat();
         settings.push("phases.storm='0%..100%'".to_string());
         settings.push(format!("fault=[{{ at = '2%..98%', {fault} }}]"));
+        // The sweep also runs it with a longer interval.
+        setup(&job, &[settings.clone(), with_interval(interval + 1)].concat())?;
         setup(&job, &settings).map(|_| (job, settings, interval))
     });
     attempts.expect("the attempts have no end")
