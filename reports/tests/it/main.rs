@@ -16,6 +16,7 @@ mod readme;
 mod replay;
 mod rows;
 mod run_folders;
+mod shop;
 mod shrinking;
 mod signals;
 mod sweeps;

@@ -5,8 +5,8 @@
 //! one are its standard output, which must not be empty. Their last line states the exit code of
 //! the program: `# exit code 1`. A refresh never changes that line.
 //!
-//! A `toml` block is a scenario, or a part of one. A `rust` block is a part of the example
-//! `parcels`, which has tests of its own.
+//! A `toml` block is a scenario, or a part of one. A `rust` block is a part of the examples
+//! `parcels` and `shop`, which have tests of their own.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -19,7 +19,8 @@ use stormglass_scenarios::topologies::Registry;
 use crate::program::Folder;
 
 /// Files with the Rust code that the guide shows.
-const RUST: [&str; 2] = ["reports/parcels/src/lib.rs", "reports/parcels/tests/faults.rs"];
+const RUST: [&str; 3] =
+    ["reports/parcels/src/lib.rs", "reports/parcels/tests/faults.rs", "reports/tests/it/shop.rs"];
 
 /// The part of a scenario that a `toml` block can leave out.
 const BASE: &str = r#"
