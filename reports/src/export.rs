@@ -158,7 +158,8 @@ impl OutputArgs {
 
     /// Number of outputs that go to standard output.
     fn to_stdout(&self) -> usize {
-        let paths = self.exports.iter().map(|export| &export.path).chain(&self.rows);
+        let paths =
+            self.exports.iter().map(|export| &export.path).chain(&self.rows).chain(&self.html);
         paths.filter(|path| *path == Path::new(STDOUT)).count()
     }
 

@@ -495,6 +495,12 @@ fn every_reason_has_its_sentence() {
             error: error.clone(),
         },
         Why::BoltFails { component, error },
+        Why::NotSummable {
+            sink: component,
+            field: Name("euros".to_string()),
+            value: UserText("0.5".to_string()),
+            root,
+        },
         Why::JobFailed { failures: 4, strategy: Name("fixed-delay".to_string()), last },
         Why::UpstreamFailed {
             scenario: Name("page-views".to_string()),

@@ -88,6 +88,23 @@ fn floats_are_added_and_other_types_are_errors() {
 }
 
 #[test]
+fn an_aggregating_sink_does_not_count_floats_as_zero() {
+    let halves = || {
+        let mut builder = TopologyBuilder::new("halves");
+        builder.spout("words", Words, 1);
+        let half = |word: &Tuple<'_>| vec![word.values[0].clone(), 0.5.into()];
+        builder.bolt("count", Transform::map(&["word", "euros"], half), 1).shuffle("words");
+        builder.sink("publish", 1).fields("count", &["word"]).aggregating();
+        builder
+    };
+    let settings = ["topology.name=halves", "recovery=micro-batches", "fault=[]"];
+    let simulation =
+        Simulation::set("word-count", &[&settings[..], &["input.words.count=50"]].concat());
+    let page = simulation.with(Registry::default().with("halves", halves)).run(0).page;
+    assert!(page.starts_with("not judged: publish adds up the last field"), "{page}");
+}
+
+#[test]
 fn a_window_finds_its_fields_in_each_input() {
     let inputs = [("sales", "merchant"), ("payments", "merchant")];
     let mut topology =

@@ -98,6 +98,30 @@ fn other_rows_than_the_expected_ones_break_a_run_and_stay_so_in_its_case() {
 }
 
 #[test]
+fn expected_rows_are_among_the_checks_and_allow_what_the_guarantee_allows() {
+    let folder = shop("rows_guarantees");
+    let run = |more: &[&str]| {
+        let settings = more.iter().flat_map(|setting| ["--set", setting]);
+        let words = ["run", "shop.toml"].into_iter().chain(EXPECT).chain(settings);
+        folder.run(&words.collect::<Vec<_>>())
+    };
+    assert!(run(&[]).out.contains("expected-rows"));
+
+    // A plain sink publishes the first rows again after the crash.
+    let prices = "topology.query=SELECT price FROM sales";
+    let plain = [prices, "fault.1.crash.who=worker-of:publish", "checkpoint.interval=2s"];
+    let plain = [&plain[..], &["guarantee=at-least-once", "topology.sinks.publish=plain"]].concat();
+    let rows = "{\"price\":9.5}\n{}\n{\"price\":1}\n{\"price\":1}\n";
+    folder.write("expected.jsonl", &format!("{rows}{{\"price\":2.25}}"));
+    let ended = run(&plain);
+    assert_eq!(ended.code, Some(0), "{}{}", ended.out, ended.err);
+    assert!(!ended.out.contains("of state, 0 outputs"), "{}", ended.out);
+    folder.write("expected.jsonl", rows);
+    let ended = run(&plain);
+    assert!(ended.out.contains("unexpected  {\"price\":2.25}"), "{}", ended.out);
+}
+
+#[test]
 fn sql_reads_published_rows_in_their_types_under_any_mechanism() {
     let folder = shop("rows_sql");
     let query = "SELECT shop, revenue * 2 AS twice FROM publish WHERE revenue > 4";
@@ -119,5 +143,9 @@ fn sql_fails_if_the_job_fails() {
     let run = folder.run(&[&["run", "shop.toml"][..], &fails].concat());
     let sql = folder.run(&[&["sql", "shop.toml", "SELECT * FROM publish"][..], &fails].concat());
     assert_eq!((run.code, sql.code), (Some(2), Some(2)));
-    assert!(sql.err.starts_with("not judged: ") && sql.err.contains("p0@2"), "{}", sql.err);
+    assert!(
+        sql.err.starts_with("not judged: ") && sql.err.contains("division by zero"),
+        "{}",
+        sql.err
+    );
 }

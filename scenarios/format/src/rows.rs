@@ -298,8 +298,8 @@ impl ExpectedRows {
             };
             let text = loader(file).map_err(|why| {
                 wrong(why).help(format!(
-                    "write the rows by hand, or take them from a run and read them: `run SCENARIO \
-                     --set 'expected-rows={{}}' --rows {file} --final`"
+                    "write the rows by hand; or create an empty file, fill it with `run SCENARIO \
+                     --rows {file} --final`, and check that its rows are right"
                 ))
             })?;
             let rows = read_lines(&text, topology, sink);

@@ -34,10 +34,12 @@ use crate::topic::TopicReader;
 use crate::units::Between;
 
 mod echo;
+mod sums;
 pub(crate) mod targets;
 pub(crate) mod trigger;
 
 use echo::Echoes;
+use sums::SummedValues;
 use targets::TargetResolver;
 use trigger::{Aim, Seen};
 
@@ -87,6 +89,8 @@ pub(crate) struct RunObserver {
     pub(crate) topic: Option<Box<TopicReader>>,
     /// Collects the rows that sinks make visible, if they are wanted.
     pub(crate) rows: Option<Box<RowRecorder>>,
+    /// Checks the values that aggregating sinks add, if there are such sinks.
+    pub(crate) sums: Option<SummedValues>,
     /// The observers of submitted topologies: each has what the processes at its places observe.
     pub(crate) others: Vec<(Places, RunObserver)>,
 }
@@ -167,6 +171,7 @@ impl RunObserver {
             told: None,
             topic: None,
             rows: None,
+            sums: SummedValues::of(topology),
             others: Vec::new(),
         };
         for (fault, planned) in faults.iter().enumerate() {
@@ -448,6 +453,9 @@ impl Watcher<Node> for RunObserver {
         }
         if let (Some(rows), Message::Data(data)) = (&mut self.rows, message) {
             rows.on_batch(data);
+        }
+        if let (Some(sums), Message::Data(data)) = (&mut self.sums, message) {
+            sums.on_batch(&self.topology, data);
         }
         if let Some(topic) = &mut self.topic {
             topic.accepted(at.time, message);

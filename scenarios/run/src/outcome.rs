@@ -269,6 +269,10 @@ named! {
     /// A bolt fails with the same error after each restart, in a timer or on the results of one.
     BoltFails { component: ComponentId, error: UserText } = "bolt-fails":
         "{component} fails again after each restart: {error}",
+    /// An aggregating sink received a value that it cannot add.
+    NotSummable { sink: ComponentId, field: Name, value: UserText, root: Root } = "not-summable":
+        "{sink} adds up the last field of each tuple, which must be an integer, but `{field}` is \
+        {value} for {root}: emit an integer there, such as cents",
     /// The job failed more often than its restart strategy allows; the last failure.
     JobFailed { failures: u64, strategy: Name, last: Witness } = "job-failed",
     /// The scenario that publishes the input did not hold.

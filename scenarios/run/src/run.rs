@@ -120,6 +120,8 @@ pub struct Setup {
     pub recovery_time: bool,
     /// The savepoint that it starts from, if it is not the first run of its job.
     pub from: Option<Arc<Savepoint>>,
+    /// With `rescaled-from`: the run that took the savepoint. It is repeated for its rows.
+    pub predecessor: Option<Arc<Setup>>,
     /// Topologies that are submitted to the running cluster.
     pub submitted: Vec<Submission>,
 }
@@ -161,7 +163,7 @@ impl Setup {
             Ok(((log, None), plan))
         })?;
         savepoint.fits(&setup.scenario, &setup.topology)?;
-        Ok(Setup { from: Some(Arc::clone(savepoint)), ..setup })
+        Ok(Setup { from: Some(Arc::clone(savepoint)), predecessor: None, ..setup })
     }
 
     /// The same with another plan: one that was read, edited or shrunk. It brings its own seed.
@@ -203,9 +205,9 @@ impl Setup {
         let scenario = Arc::new(scenario.drawn(seed));
         let topology = scenario.topology(registry)?;
         let ((log, topic), plan) = input(&scenario, &topology)?;
-        let from = match scenario.rescaled_from.is_empty() {
-            true => None,
-            false => durable::predecessor(&scenario, registry, &log, seed)?,
+        let (from, predecessor) = match scenario.rescaled_from.is_empty() {
+            true => (None, None),
+            false => durable::predecessor(&scenario, registry, &log, seed)?.unzip(),
         };
         Ok(Setup {
             scenario,
@@ -226,6 +228,7 @@ impl Setup {
             hasty: false,
             recovery_time: false,
             from,
+            predecessor,
             submitted: Vec::new(),
         })
     }
@@ -819,6 +822,8 @@ impl Run {
             outcome.verdict = Verdict::CouldNotJudge(unjudged);
         } else if let Some(why) = self.overload.clone() {
             outcome.verdict = Verdict::CouldNotJudge(Unjudged::overloaded(why));
+        } else if let Some(why) = observer.sums.as_ref().and_then(|sums| sums.mistake.clone()) {
+            outcome.verdict = Verdict::CouldNotJudge(Unjudged::failed(why));
         } else if let Some(violations) = self.check_expected_rows(&mut outcome) {
             outcome.verdict = Verdict::Broken { violations };
         } else if outcome.is_vacuous() {
@@ -826,6 +831,7 @@ impl Run {
         } else {
             outcome.compare(&scenario.thresholds);
         }
+        self.note_expected_rows(&mut outcome);
         outcome.note_thresholds(&scenario.thresholds);
         outcome.checks.sort_by_key(|of| of.check);
         outcome.warnings = self.warnings(&outcome);

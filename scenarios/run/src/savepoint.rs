@@ -20,8 +20,7 @@ use stormglass_sim::payload::Payload;
 
 use crate::checkers::recovery::barriers::snapshot::CheckerSnapshot;
 use crate::problem::Problem;
-use crate::rows::{RowRecording, SinkRows};
-use crate::run::Setup;
+use crate::rows::SinkRows;
 use crate::scenario::{Operation, OperationSpec, Scenario, Time};
 use crate::units::{Between, Share};
 
@@ -38,17 +37,8 @@ pub struct Savepoint {
     pub(crate) log: InputLog,
     /// What the checkers know up to it.
     pub(crate) known: CheckerSnapshot,
-    /// The rows that were published up to it.
-    published: EarlierRows,
-}
-
-/// The rows that were published before a savepoint.
-#[derive(Clone, Debug)]
-pub(crate) enum EarlierRows {
-    /// As far as the run has recorded them.
-    Recorded(Vec<SinkRows>),
-    /// Those of this run, which is repeated if they are needed.
-    OfRun(Box<Setup>),
+    /// The changes that sinks had made visible, as far as the run has recorded them.
+    pub(crate) rows: Vec<SinkRows>,
 }
 
 /// The same scenario, in which an operator ends the job with a savepoint when half of the input has
@@ -96,23 +86,8 @@ impl Savepoint {
             files,
             log: log.clone(),
             known,
-            published: EarlierRows::Recorded(Vec::new()),
+            rows: Vec::new(),
         })
-    }
-
-    /// The same savepoint, with the rows that were published before it.
-    pub(crate) fn after(self: Arc<Self>, published: EarlierRows) -> Arc<Savepoint> {
-        Arc::new(Savepoint { published, ..Arc::unwrap_or_clone(self) })
-    }
-
-    /// The changes that sinks had made visible when the job ended with this savepoint.
-    pub(crate) fn rows(&self) -> Vec<SinkRows> {
-        match &self.published {
-            EarlierRows::Recorded(rows) => rows.clone(),
-            EarlierRows::OfRun(setup) => {
-                Setup { rows: RowRecording::All, ..(**setup).clone() }.run().rows
-            }
-        }
     }
 
     /// Its id. The ids of the next run's checkpoints follow.

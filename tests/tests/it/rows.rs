@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_scenarios::rows::{FIRST_ROWS, RowRecording};
+use stormglass_scenarios::outcome::{RunOutcome, Verdict};
+use stormglass_scenarios::rows::{FIRST_ROWS, RowRecording, SinkRows};
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::Scenario;
+use stormglass_scenarios::scenario::{Guarantee, Scenario};
+use stormglass_tests::generated::GeneratedJob;
 use stormglass_tests::runs::{assert_holds, numbers, scenario, setup};
 
 /// A worker crashes, and the receiver loses power twice while rows become visible.
@@ -150,4 +151,31 @@ fn submitted_topologies_have_rows_of_their_own() {
     assert_eq!(views.changes.len(), FIRST_ROWS);
     assert!(views.changes[0].row.get("page").is_some());
     assert_eq!(outcome.rows_of("publish").unwrap().changes.len(), FIRST_ROWS);
+}
+
+/// Where results do not depend on the order of records, faults leave the tables as they are.
+#[test]
+fn generated_jobs_have_the_same_tables_without_faults() {
+    let (mut compared, mut different) = (0, Vec::new());
+    for seed in numbers("ROWS_JOBS", 0..40) {
+        let job = GeneratedJob::draw(seed);
+        let setup = job.setup(&[]).unwrap();
+        let is_exact = setup.scenario.guarantee == Guarantee::ExactlyOnce;
+        if !is_exact || !setup.topology.has_commutative_outputs() {
+            continue;
+        }
+        let mut calm = setup.clone();
+        calm.plan.faults.clear();
+        let both = [setup, calm].map(|setup| Setup { rows: RowRecording::All, ..setup }.run());
+        let is_whole = |of: &RunOutcome| {
+            of.verdict == Verdict::Holds && of.late.is_empty() && of.plan.operations.is_empty()
+        };
+        if both.iter().all(is_whole) {
+            let [faulty, calm] =
+                both.map(|of| Vec::from_iter(of.rows.iter().map(SinkRows::counts)));
+            compared += usize::from(calm.iter().any(|table| !table.is_empty()));
+            different.extend((faulty != calm).then_some(seed));
+        }
+    }
+    assert!(different.is_empty() && compared > 0, "of {compared} jobs these differ: {different:?}");
 }

@@ -23,6 +23,8 @@ names! {
     AnyOrder = "any-order",
     /// The table of a sink equals the one that is computed from the whole input without bolts.
     WholeInput = "whole-input",
+    /// The table of a sink equals the file of expected rows that the scenario names.
+    ExpectedRows = "expected-rows",
     /// The copy of a database's tables equals them.
     View = "view",
     /// The invariants of coordinators, workers, brokers and stores.
@@ -158,10 +160,12 @@ impl RunOutcome {
     pub fn checked(&self, check: CheckKind) -> bool {
         self.checks.iter().any(|of| of.check == check && of.skipped.is_none())
     }
-    /// The reason why a table that the topology can compute from the whole input was not compared.
+    /// The reason why a table was not compared, although the topology can compute it from the whole
+    /// input or the scenario has its expected rows.
     pub fn uncompared(&self) -> Option<&Skipped> {
-        let whole = self.checks.iter().filter(|of| of.check == CheckKind::WholeInput);
-        whole.filter_map(|of| of.skipped.as_ref()).find(|why| **why != Skipped::NoReference)
+        let of_tables = [CheckKind::WholeInput, CheckKind::ExpectedRows];
+        let all = self.checks.iter().filter(|of| of_tables.contains(&of.check));
+        all.filter_map(|of| of.skipped.as_ref()).find(|why| **why != Skipped::NoReference)
     }
     /// The reason why a check did not run, for the first subject for which it did not.
     pub fn skipped(&self, check: CheckKind) -> Option<&Skipped> {

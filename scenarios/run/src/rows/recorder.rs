@@ -10,7 +10,7 @@ use stormglass_engine::api::changes::RowKind;
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Topology};
 use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::message::Data;
-use stormglass_engine::model::ids::{CheckpointId, Child, Generation, Root, TaskId};
+use stormglass_engine::model::ids::{CheckpointId, Child, ComponentId, Generation, Root, TaskId};
 use stormglass_engine::observation::acking::Acking;
 use stormglass_engine::observation::queue::Queueing;
 use stormglass_engine::observation::table::TableEvent;
@@ -156,6 +156,11 @@ impl RowRecorder {
     /// The changes so far, by sink in the order of their names.
     pub(crate) fn rows(&self) -> Vec<SinkRows> {
         self.sinks.iter().flatten().map(|sink| sink.rows.clone()).collect()
+    }
+
+    /// The changes of one sink so far.
+    pub(crate) fn rows_of(&self, sink: ComponentId) -> Option<&SinkRows> {
+        self.sinks[usize::from(sink.0)].as_ref().map(|sink| &sink.rows)
     }
 
     /// The recorder of a task's sink, unless that has all the changes that are wanted.

@@ -14,20 +14,20 @@ use stormglass_sim::time::Span;
 use super::{Run, Setup};
 use crate::checkers::recovery::barriers::snapshot::{CheckerSnapshot, Withheld};
 use crate::problem::Problem;
-use crate::savepoint::{EarlierRows, Savepoint, halfway, refused};
+use crate::savepoint::{Savepoint, halfway, refused};
 use crate::scenario::{Role, Scenario};
 use crate::topologies::Registry;
 use crate::units::Share;
 use crate::{generate, input};
 
 /// The savepoint with which a job of other numbers of tasks ended when half of the input had
-/// arrived, without faults; none if it had too much to do to end.
+/// arrived, without faults, and the run of that job; none if it had too much to do to end.
 pub(super) fn predecessor(
     scenario: &Scenario,
     registry: &Registry,
     log: &InputLog,
     seed: u64,
-) -> Result<Option<Arc<Savepoint>>, Problem> {
+) -> Result<Option<(Arc<Savepoint>, Arc<Setup>)>, Problem> {
     let mut calm = halfway(scenario);
     calm.topology.parallelism.extend(std::mem::take(&mut calm.rescaled_from));
     (calm.faults, calm.chaos, calm.queries) = (Vec::new(), Vec::new(), None);
@@ -39,7 +39,7 @@ pub(super) fn predecessor(
         Ok(((log.clone(), None), plan))
     })?;
     let savepoint = Run::new(setup.clone()).finish_with_savepoint().1;
-    Ok(savepoint.map(|savepoint| savepoint.after(EarlierRows::OfRun(Box::new(setup)))))
+    Ok(savepoint.map(|savepoint| (savepoint, Arc::new(setup))))
 }
 
 impl Run {
@@ -76,7 +76,9 @@ impl Run {
     pub(super) fn savepoint(&self) -> Option<Arc<Savepoint>> {
         let known = self.world.watcher().checkers.recovery.at_the_end()?;
         let ending = self.metadata().filter_map(Metadata::ending).last()?;
-        Some(self.gather(ending, known).ok()?.after(EarlierRows::Recorded(self.rows())))
+        let mut savepoint = self.gather(ending, known).ok()?;
+        Arc::make_mut(&mut savepoint).rows = self.rows();
+        Some(savepoint)
     }
 
     pub(super) fn metadata(&self) -> impl Iterator<Item = &Metadata> {

@@ -1,13 +1,13 @@
 //! The rows that the sinks of a run publish, and their comparison with the expected ones.
 
-use stormglass_engine::api::topology::Component;
+use stormglass_engine::api::topology::{Component, ComponentKind, Delivery};
 use stormglass_engine::api::value::Value;
 
 use super::{Run, Setup};
 use crate::checkers::evaluation::whole_input::RunEnd;
 use crate::checkers::finding::{Finding, Name, Subject, Violation};
 use crate::input::Loader;
-use crate::outcome::RunOutcome;
+use crate::outcome::{CheckFacts, CheckKind, RunOutcome, Skipped};
 use crate::problem::Problem;
 use crate::rows::{ExpectedRows, RowDifference, RowField, RowRecorder, RowRecording, SinkRows};
 use crate::scenario::{Guarantee, Scenario};
@@ -44,7 +44,9 @@ impl Setup {
         };
         let mut recorder = RowRecorder::new(&self.scenario, &self.topology, first, whole);
         if let Some(savepoint) = self.from.as_ref().filter(|_| self.needs_all_rows()) {
-            recorder.inherit(&savepoint.rows());
+            let again = |run: &Setup| Setup { rows: RowRecording::All, ..run.clone() }.run().rows;
+            let repeated = self.predecessor.as_deref().map(again);
+            recorder.inherit(repeated.as_ref().unwrap_or(&savepoint.rows));
         }
         Some(Box::new(recorder))
     }
@@ -79,40 +81,73 @@ impl Run {
         });
     }
 
+    /// Lists the expected rows that were not compared, because the verdict was decided before.
+    pub(super) fn note_expected_rows(&self, outcome: &mut RunOutcome) {
+        if outcome.checks.iter().all(|of| of.check != CheckKind::ExpectedRows) {
+            let skipped = CheckFacts::new(CheckKind::ExpectedRows, Err(Skipped::AlreadyDecided));
+            outcome
+                .checks
+                .extend(self.setup.expected.iter().map(|of| skipped.clone().of(&of.sink)));
+        }
+    }
+
     /// Compares the tables of a run in which all other invariants hold with the expected ones.
     pub(super) fn check_expected_rows(&self, outcome: &mut RunOutcome) -> Option<Vec<Violation>> {
-        let recorder =
-            self.world.watcher().rows.as_ref().filter(|_| !self.setup.expected.is_empty())?;
-        if self.complete_at.is_none() || recorder.is_stopped {
-            return None;
-        }
-        let (all, mut violations) = (self.rows(), Vec::new());
+        let mut violations = Vec::new();
         for expected in self.setup.expected.iter() {
-            let rows = all.iter().find(|rows| rows.sink == expected.sink)?;
-            let mut difference = expected.compare(&rows.counts());
-            if self.setup.scenario.guarantee != Guarantee::ExactlyOnce {
-                let duplicates = outcome.duplicates;
-                if duplicates.outputs > 0 {
-                    difference.repeated.clear();
-                }
-                let retracts = rows.changes.iter().any(|of| of.key.is_none() && !of.kind.adds());
-                if duplicates.updates > 0
-                    || duplicates.lost > 0
-                    || duplicates.outputs > 0 && retracts
-                {
-                    continue;
-                }
-            }
-            if difference != RowDifference::default() {
+            let result = self.difference(expected, outcome).map(|difference| {
                 let (sink, file) = (Name(expected.sink.clone()), Name(expected.file.clone()));
-                violations.push(Violation {
+                violations.extend(difference.map(|difference| Violation {
                     subject: Subject::Component(sink.clone()),
                     finding: Finding::RowsDiffer { sink, file, difference },
                     at: outcome.ended,
                     events: Vec::new(),
-                });
-            }
+                }));
+            });
+            outcome
+                .checks
+                .push(CheckFacts::new(CheckKind::ExpectedRows, result).of(&expected.sink));
         }
         Some(violations).filter(|all| !all.is_empty())
+    }
+
+    /// The difference between the table of a sink and the expected one, if there is one that the
+    /// guarantee does not allow.
+    fn difference(
+        &self,
+        expected: &ExpectedRows,
+        outcome: &RunOutcome,
+    ) -> Result<Option<RowDifference>, Skipped> {
+        let recorder = self.world.watcher().rows.as_ref().expect("expected rows are recorded");
+        if self.complete_at.is_none() || recorder.is_stopped {
+            return Err(Skipped::Unfinished);
+        }
+        let sink = self.setup.topology.find(&expected.sink).expect("the sink was checked");
+        let rows = recorder.rows_of(sink.id).expect("each sink has a recorder");
+        let mut difference = expected.compare(&rows.counts());
+        let RunOutcome { duplicates, flow, .. } = outcome;
+        let guarantee = self.setup.scenario.guarantee;
+        // A queue can get a message again without a replay, over a new connection.
+        let was_disturbed = flow.replayed > 0 || outcome.effective_faults() > 0;
+        let repeats =
+            guarantee == Guarantee::AtLeastOnce && (was_disturbed || duplicates.outputs > 0);
+        if repeats {
+            difference.repeated.clear();
+        }
+        if difference == RowDifference::default() {
+            return Ok(None);
+        }
+        // In sums and in streams of changes, an output that comes again changes other rows.
+        let accumulates = matches!(sink.kind, ComponentKind::Sink(Delivery::Aggregating))
+            || rows.changes.iter().any(|change| change.key.is_none() && !change.kind.adds());
+        let is_allowed =
+            duplicates.updates > 0 || duplicates.lost > 0 || duplicates.outputs > 0 && accumulates;
+        match guarantee != Guarantee::ExactlyOnce && is_allowed {
+            true => Err(Skipped::EffectsRepeated {
+                restarts: outcome.restarts.len() as u64,
+                replayed: flow.replayed,
+            }),
+            false => Ok(Some(difference)),
+        }
     }
 }
