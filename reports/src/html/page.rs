@@ -116,7 +116,7 @@ fn tiles(report: &Report<'_>) -> String {
     if let Some(time) = text::time(outcome.recovery_time) {
         tile(time, format!("recovery time; {restarts}"));
     } else if !outcome.restarts.is_empty() {
-        tile(restarts, "without a fault".to_string());
+        tile(restarts, "of the job".to_string());
     }
     if checkpoints.triggered > 0 {
         let (done, all) = (count(checkpoints.completed), count(checkpoints.triggered));
