@@ -359,3 +359,17 @@ fn a_run_that_holds_says_whether_its_planted_bug_was_reached() {
     let bug = Name("rank-forgets-others".into());
     assert_eq!(setup.run().warnings, [Warning::BugNotReached { bug }]);
 }
+
+#[test]
+fn expected_rows_are_among_the_checks() {
+    let text = "name = \"j\"\ntopology.name = \"word-count\"\nexpected-rows.publish = \"none.jsonl\"\n\
+                input = { rate = \"100/s\", words.count = 300 }\n";
+    let run = |more: &str, settings| {
+        setup(&format!("{text}{more}"), "", settings, &Registry::default(), 0).run()
+    };
+    let differs = run("", &[]);
+    assert!(differs.checked(CheckKind::ExpectedRows) && !differs.violations().is_empty());
+    let repeats = run(CRASH, AT_LEAST_ONCE[2]);
+    assert_holds(&repeats);
+    assert!(matches!(repeats.uncompared(), Some(Skipped::EffectsRepeated { .. })));
+}
