@@ -84,6 +84,17 @@ fn no_checkpoints(scenario: &Scenario) -> Result<(), Wrong> {
         scenario.recovery,
         RecoveryMechanism::Changelog | RecoveryMechanism::ActiveReplication
     );
+    if logs && !scenario.checkpoint.event_time {
+        let message = format!(
+            "with \"{name}\" a task restarts alone, and those before it do not repeat their \
+            watermarks: its windows would never close"
+        );
+        return wrong(
+            "checkpoint.event-time",
+            message,
+            "remove it, or set recovery = \"checkpoints\"",
+        );
+    }
     let backend = scenario.state.backend;
     let fits = match backend {
         StateBackend::File => true,
