@@ -141,12 +141,14 @@ impl Report<'_> {
     fn remarks(&self) -> Vec<String> {
         let RunOutcome { flow, warnings, .. } = self.outcome;
         let mut all = Vec::new();
-        let compared =
-            [CheckKind::Outputs, CheckKind::WholeInput].map(|of| self.outcome.checked(of));
-        if self.outcome.uncompared().is_some()
-            || compared == [false; 2] && self.scenario.guarantee == Guarantee::ExactlyOnce
-        {
-            all.push("the result was not compared".to_string());
+        let compared = [CheckKind::Outputs, CheckKind::WholeInput, CheckKind::ExpectedRows];
+        let [outputs, whole, expected] = compared.map(|of| self.outcome.checked(of));
+        let is_due = self.scenario.guarantee == Guarantee::ExactlyOnce && !outputs;
+        match (self.outcome.uncompared().is_some(), whole || expected) {
+            (true, true) => all.push("a comparison of the result was left out".to_string()),
+            (true, false) => all.push("the result was not compared".to_string()),
+            (false, false) if is_due => all.push("the result was not compared".to_string()),
+            (false, _) => {}
         }
         all.extend((flow.late > 0).then(|| plural(flow.late, "late record")));
         all.extend((!warnings.is_empty()).then(|| plural(warnings.len() as u64, "warning")));

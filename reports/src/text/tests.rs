@@ -582,6 +582,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
         Skipped::AlreadyDecided,
         Skipped::Endless,
         Skipped::Reopened,
+        Skipped::EventTimeLost,
         Skipped::Overtaken,
         Skipped::UsesClock,
         Skipped::FailsInOtherOrder { error: UserText("too large".to_string()) },

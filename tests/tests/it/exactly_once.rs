@@ -334,7 +334,8 @@ mod own {
         // No engine gets past a record that fails every time: it is named.
         assert_eq!(unjudged.cause, Cause::JobFailed);
         let Why::RecordFails { root, .. } = unjudged.why else { panic!("{unjudged:?}") };
-        assert_eq!(root.to_string(), "p1@0");
+        assert_eq!(outcome.errors[0].record, root.to_string());
+        assert_eq!(outcome.errors.len(), 1, "the first failure ends the run");
         assert_eq!(outcome.published["publish"], 0);
     }
 

@@ -373,3 +373,23 @@ fn expected_rows_are_among_the_checks() {
     assert_holds(&repeats);
     assert!(matches!(repeats.uncompared(), Some(Skipped::EffectsRepeated { .. })));
 }
+
+#[test]
+fn without_event_time_in_checkpoints_only_input_in_order_is_compared() {
+    let sql = format!("{TIMED_TABLES}{}", TIMED_QUERIES[14]);
+    let run =
+        |records: &str| query(&sql, records, &["checkpoint.event-time=false"], CRASH, 0).run();
+    let in_order: String = (10..60).map(|n| format!("a,1,{n},2026-01-01 00:00:{n}\n")).collect();
+    let (ordered, late) = (run(&in_order), run(&disordered(0)));
+    [&ordered, &late].into_iter().for_each(assert_holds);
+    assert!(ordered.checked(CheckKind::WholeInput), "{:?}", ordered.checks);
+    assert!(matches!(late.uncompared(), Some(Skipped::EventTimeLost | Skipped::Reopened)));
+}
+
+/// A bolt that had forgotten the last watermark of a finished source published none of its windows.
+#[test]
+fn a_changelog_cannot_do_without_event_time() {
+    let settings = ["recovery=changelog", "checkpoint.event-time=false"];
+    let problem = stormglass_scenarios::catalog::load("word-count", &settings).unwrap_err();
+    assert!(problem.to_string().contains("would never close"), "{problem}");
+}

@@ -75,6 +75,10 @@ named! {
     Endless = "endless": "the input is endless, so some results still wait for event time",
     /// Windows opened again after a restart.
     Reopened = "reopened": "windows opened again, because event time began anew after a restart",
+    /// After a restart without event time, bolts cannot tell which records are late.
+    EventTimeLost = "event-time-lost":
+        "event time began anew after a restart (`checkpoint.event-time`), so late records may \
+        have passed unnoticed",
     /// The watermark of a bolt passed results of the bolt before it.
     Overtaken = "overtaken": "results of timers were late for the bolt after them",
     /// User code asked for the time or for a random number.

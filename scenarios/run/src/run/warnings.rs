@@ -2,7 +2,6 @@
 //! break nothing.
 
 use stormglass_engine::api::pattern::TIMED_OUT;
-use stormglass_engine::api::time::BEGINNING;
 use stormglass_engine::api::topology::{ComponentKind, Input};
 use stormglass_engine::api::window::LATE;
 use stormglass_engine::node::Node;
@@ -10,7 +9,7 @@ use stormglass_format::sql::timestamp_text;
 use stormglass_sim::time::Span;
 
 use super::Run;
-use crate::checkers::evaluation::order_free::tuples_after;
+use crate::checkers::evaluation::order_free::event_times;
 use crate::checkers::finding::Name;
 use crate::metrics::event_times::timed_bolts;
 use crate::outcome::{DEAD_LETTERS, RunOutcome, Verdict, Warning};
@@ -76,12 +75,8 @@ impl Run {
             let last = self.event_times.slowest(dataflow, component).filter(|_| log.endless);
             let stands = last.and_then(|(source, time)| {
                 let spouts = dataflow.upstream(component).filter(|of| of.inputs.is_empty());
-                let waiting = tuples_after(
-                    dataflow,
-                    log,
-                    &spouts.collect::<Vec<_>>(),
-                    time.highest.unwrap_or(BEGINNING),
-                );
+                let times = spouts.flat_map(|spout| event_times(dataflow, log, spout)).flatten();
+                let waiting = times.filter(|of| Some(*of) > time.highest).count() as u64;
                 (waiting > 0).then_some((source, time.highest, Ok(waiting)))
             });
             let stood = self.event_times.longest.get(&component.id).filter(|of| of.0 >= STANDSTILL);

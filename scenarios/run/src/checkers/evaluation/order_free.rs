@@ -19,7 +19,7 @@ use stormglass_engine::api::time::{BEGINNING, END, TimeDomain, Timer};
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Grouping};
 use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::model::ids::{ComponentId, Generation, Partition, Root, TaskId};
-use stormglass_engine::model::log::InputLog;
+use stormglass_engine::model::log::{InputLog, PartitionLog};
 
 use super::code::{Code, Execution, Feed, Output, key_fields, key_of};
 use super::dataflow::{Dataflow, KeySpread, Part, hash_fields};
@@ -195,24 +195,20 @@ pub(crate) fn fails_on_input(
     Pass::in_time(dataflow, log, &vec![Vec::new(); dataflow.parts.len()]).failure()
 }
 
-/// Number of tuples that these spouts make of the input with an event time after `watermark`.
-pub(crate) fn tuples_after(
+/// The event times of the tuples that a spout makes of each partition, in order.
+pub(crate) fn event_times(
     dataflow: &Arc<Dataflow>,
     log: &InputLog,
-    spouts: &[&Component],
-    watermark: i64,
-) -> u64 {
-    let mut all = 0;
-    for spout in spouts {
+    spout: &Component,
+) -> Vec<Vec<i64>> {
+    let of_partition = |(partition, log): (u16, &PartitionLog)| {
         let mut pass = Pass::new(dataflow);
         pass.matters.fill(true);
-        for (partition, log) in (0..=u16::MAX).map(Partition).zip(log.partitions.iter()) {
-            pass.step(spout, &[], (Root::new(partition, 0), log.records()));
-        }
-        let ahead = |inbox: &Vec<Waiting>| inbox.iter().filter(|of| of.time > watermark).count();
-        all += pass.inboxes.iter().map(ahead).max().unwrap_or(0) as u64;
-    }
-    all
+        pass.step(spout, &[], (Root::new(Partition(partition), 0), log.records()));
+        let fullest = pass.inboxes.iter().max_by_key(|inbox| inbox.len());
+        fullest.into_iter().flatten().map(|tuple| tuple.time).collect()
+    };
+    (0..=u16::MAX).zip(log.partitions.iter()).map(of_partition).collect()
 }
 
 impl Pass {

@@ -18,6 +18,7 @@ use stormglass_engine::model::ids::{Partition, Root};
 use stormglass_engine::model::log::InputLog;
 
 use super::dataflow::Dataflow;
+use super::order_free::event_times;
 use super::results::Results;
 use crate::checkers::checker::{Conditions, Findings};
 use crate::checkers::finding::{Finding, Name, OutputRow, UserText};
@@ -94,7 +95,7 @@ impl WholeInputCheck {
         (recovery, late): (&dyn Mechanism, &[Late]),
         end: &RunEnd<'_>,
     ) -> Result<Option<Finding>, Skipped> {
-        self.has_final_table(recovery)?;
+        self.has_final_table(recovery, end)?;
         let (evaluated, mut visible, mut is_exact) =
             (recovery.evaluated(), Results::default(), true);
         if evaluated.is_none() {
@@ -132,7 +133,7 @@ impl WholeInputCheck {
     }
 
     /// Whether the job has published all that it makes of its input.
-    fn has_final_table(&self, recovery: &dyn Mechanism) -> Result<(), Skipped> {
+    fn has_final_table(&self, recovery: &dyn Mechanism, end: &RunEnd<'_>) -> Result<(), Skipped> {
         let components = self.dataflow.topology.components();
         let has_event_time = components.iter().any(|of| of.timing.clock.is_some());
         if !recovery.has_finished() {
@@ -143,9 +144,28 @@ impl WholeInputCheck {
             Err(Skipped::Compacted)
         } else if !recovery.reopened().is_empty() {
             Err(Skipped::Reopened)
+        } else if end.restarts > 0 && !self.scenario.checkpoint.event_time && self.can_be_late() {
+            Err(Skipped::EventTimeLost)
         } else {
             Ok(())
         }
+    }
+
+    /// Whether a record can be behind a watermark: because it is out of order by more than its
+    /// spout allows, or because its partition can become idle.
+    fn can_be_late(&self) -> bool {
+        self.dataflow.topology.components().iter().any(|spout| {
+            let Some((.., strategy)) = spout.timing.source else { return false };
+            let has_late = |times: &Vec<i64>| {
+                let mut highest = BEGINNING;
+                times.iter().any(|time| {
+                    highest = highest.max(*time);
+                    *time < highest.saturating_sub(strategy.disorder.as_millis())
+                })
+            };
+            strategy.idle.is_some()
+                || event_times(&self.dataflow, &self.input, spout).iter().any(has_late)
+        })
     }
 
     /// Whether each record had its effect once: because the scenario claims that, or because
