@@ -362,7 +362,8 @@ fn a_run_that_holds_says_whether_its_planted_bug_was_reached() {
 
 #[test]
 fn expected_rows_are_among_the_checks() {
-    let text = "name = \"j\"\ntopology.name = \"word-count\"\nexpected-rows.publish = \"none.jsonl\"\n\
+    let text = "name = \"j\"\ntopology.name = \"word-count\"\n\
+                expected-rows.publish = \"none.jsonl\"\n\
                 input = { rate = \"100/s\", words.count = 300 }\n";
     let run = |more: &str, settings| {
         setup(&format!("{text}{more}"), "", settings, &Registry::default(), 0).run()
