@@ -109,7 +109,6 @@ pub fn sweep(args: &SweepArgs, registry: &Registry) -> Result<CommandResult, Err
     let asked = asked(args)?;
     asked.drawing.check(&asked.grid)?;
     let mut sweep = Sweep::new(&asked.scenario, asked.grid.clone(), asked.seeds.clone())?;
-    sweep.recovery_time = show::measures(&asked.drawing).iter().any(|of| of.phases().is_some());
     // An unknown topology is reported before anything runs.
     for cell in &sweep.cells {
         cell.topology(registry)?;
@@ -123,6 +122,8 @@ pub fn sweep(args: &SweepArgs, registry: &Registry) -> Result<CommandResult, Err
         None => Folder::resume(&path, &manifest, |row| rows.push(row))?,
     };
     manifest.fits(&rows, &path)?;
+    // All rows of a folder are measured as the first request for it asked.
+    sweep.recovery_time = <Manifest as super::folder::Manifest>::read(&path)?.needs_recovery_time();
     if let Some(last) = rows.last() {
         note!("{}: resuming, {} runs already recorded", path.display(), rows.len());
         is_as_it_was(last, &sweep, &asked.files, registry)?;

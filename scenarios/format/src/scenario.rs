@@ -50,6 +50,7 @@ use stormglass_engine::cluster::{
 };
 use stormglass_engine::coordinator::restart::RestartStrategy;
 use stormglass_engine::queue::settings::QueueSettings;
+use stormglass_engine::recovery::micro_batches::spouts::SpoutKind;
 use stormglass_engine::services::name_node::GrowingFileSettings;
 use stormglass_engine::services::receiver;
 use stormglass_engine::table::settings::TableSettings;
@@ -288,6 +289,13 @@ impl Scenario {
         self.phases.lull.unwrap_or(LULL).max(self.recovery_time())
     }
 
+    /// Number of checkpoints from the arrival of a record until one covers it. A transactional
+    /// spout reads each batch one interval late.
+    pub fn checkpoints_per_record(&self) -> u64 {
+        let batches = self.recovery == RecoveryMechanism::MicroBatches;
+        1 + u64::from(batches && self.micro_batches.spout == SpoutKind::Transactional)
+    }
+
     /// What a failover and a checkpoint may take with these settings.
     fn recovery_time(&self) -> Span {
         let Scenario { cluster, checkpoint, acking, replay, .. } = self;
@@ -298,7 +306,8 @@ impl Scenario {
             .adaptive
             .map_or(checkpoint.interval, |adaptive| adaptive.max.max(checkpoint.interval));
         // One that has begun before may take its whole time first.
-        let covered = checkpoint.min_pause + interval + checkpoint.timeout * 2;
+        let covered = (checkpoint.min_pause + interval) * self.checkpoints_per_record()
+            + checkpoint.timeout * 2;
         let acks = self.recovery.acks();
         let trees = if acks { acking.message_timeout * 2 } else { Span::ZERO };
         let replays = self.recovery == RecoveryMechanism::Replay;

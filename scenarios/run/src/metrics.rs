@@ -426,15 +426,21 @@ impl Metrics {
         self.useful.executions(task)
     }
 
-    /// How many records have arrived that a source task has not read.
-    pub(crate) fn lag_of(&self, task: TaskId, now: Instant) -> u64 {
+    /// Number of records that a source task could read and has not, if they become readable in
+    /// groups of `together` and at the end of their partition.
+    pub(crate) fn lag_of(&self, task: TaskId, now: Instant, together: u64) -> u64 {
         let component = self.topology.component_of(task);
         let index = task.0 - component.first_task.0;
         let places = self.places[usize::from(task.0)]..;
         let logs = self.log.partitions.iter().zip(&self.arrived);
         let partitions = (0..).map(Partition).zip(logs).zip(&self.position[places]);
         let mine = partitions.filter(|((of, _), _)| component.reader_of(*of) == Some(index));
-        mine.map(|((_, (log, known)), next)| log.end_after(*known, now).saturating_sub(*next)).sum()
+        let lags = mine.map(|((_, (log, known)), next)| {
+            let end = log.end_after(*known, now);
+            let readable = if end == log.len() { end } else { end - end % together };
+            readable.saturating_sub(*next)
+        });
+        lags.sum()
     }
 
     /// Looks at the lag, every [`SAMPLE`], and at when the suspects died last.

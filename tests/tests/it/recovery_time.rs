@@ -119,6 +119,14 @@ fn a_threshold_on_an_unknown_recovery_time_is_missed() {
     assert!(matches!(finding, Finding::ThresholdUnknown { why: of, .. } if *of == why));
 }
 
+/// Both were false alarms, which left such jobs without a baseline.
+#[test]
+fn files_that_fill_slowly_and_batches_that_are_read_late_hold() {
+    assert_holds(&prepared(SMALL, &["input.medium=local-files"]).run());
+    let late = ["recovery=micro-batches", "micro-batches.spout=transactional"];
+    assert_holds(&prepared(SMALL, &[&late[..], &["checkpoint.interval=300s"]].concat()).run());
+}
+
 #[test]
 fn measuring_changes_nothing_else_and_is_not_done_unasked() {
     let plain = prepared(SMALL, &[CRASH]).run();

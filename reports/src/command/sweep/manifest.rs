@@ -53,6 +53,11 @@ impl Manifest {
         })
     }
 
+    /// Whether its drawing needs the recovery time.
+    pub(super) fn needs_recovery_time(&self) -> bool {
+        super::show::measures(&self.drawing).iter().any(|of| of.phases().is_some())
+    }
+
     /// The seeds of each cell.
     pub(super) fn seeds(&self) -> Range<u64> {
         values::seeds(&self.seeds).unwrap_or(0..0)
@@ -122,7 +127,10 @@ impl folder::Manifest for Manifest {
         if self.shard != other.shard {
             return Some(format!("its shard is {}, not {}", self.shard, other.shard));
         }
-        // Drawings may differ: rows are the same however they are drawn.
+        if other.needs_recovery_time() && !self.needs_recovery_time() {
+            return Some("its runs have not measured the recovery time".to_string());
+        }
+        // Drawings may differ otherwise: rows are the same however they are drawn.
         let drawn = Manifest {
             drawing: self.drawing.clone(),
             command: self.command.clone(),

@@ -64,6 +64,9 @@ fn what_differs_is_told() {
     );
     // How it is drawn makes no other rows.
     assert_eq!(other(|words| words.extend(["--measure", "useful-work"])), "");
+    let unmeasured = manifest(&[&TINY[..], &["--measure", "useful-work"]].concat());
+    let differs = unmeasured.differs_at_all(&ours).unwrap_or_default();
+    assert_eq!(differs, "its runs have not measured the recovery time");
 }
 
 /// A tiny sweep: the files are the same however many threads there were, and its columns stay.

@@ -78,10 +78,10 @@ impl History<'_> {
         }
         // A silence that is too short to be late by itself has delayed outputs all the same.
         for (at, added) in silences {
-            if !periods.iter().any(|period| period.began <= *at) {
-                periods.extend(self.last_fault(*at).map(|fault| fault.period(fault.at)));
-                merge(&mut periods);
-            }
+            let recovered = periods.iter().rfind(|period| period.began <= *at).map(|of| of.end);
+            let later = self.last_fault(*at).filter(|fault| Some(fault.at) > recovered);
+            periods.extend(later.map(|fault| fault.period(fault.at)));
+            merge(&mut periods);
             if let Some(period) = periods.iter_mut().rfind(|period| period.began <= *at) {
                 period.end = period.end.max(period.began + *added).min(self.ended);
             }

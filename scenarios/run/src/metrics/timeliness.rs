@@ -104,6 +104,7 @@ pub(crate) struct Timeliness {
     recorded: Baseline,
     /// The time that a bucket of an envelope covers.
     width: Span,
+    /// The longest wait of a record for the checkpoint that covers it.
     interval: Span,
     mechanism: RecoveryMechanism,
     /// When the last completed checkpoint was triggered.
@@ -119,7 +120,7 @@ impl Timeliness {
     /// Compares with a baseline, or records one if there is none.
     pub(crate) fn new(scenario: &Scenario, components: usize, with: Option<Arc<Baseline>>) -> Self {
         let empty = vec![Envelope::default(); components];
-        let interval = scenario.checkpoint.interval;
+        let interval = scenario.checkpoint.interval * scenario.checkpoints_per_record();
         Timeliness {
             baseline: with,
             recorded: Baseline { executions: empty.clone(), outputs: empty, silence: None },

@@ -6,6 +6,7 @@ use stormglass_engine::coordinator::metadata::Metadata;
 use stormglass_engine::model::checkpoint::Completed;
 use stormglass_engine::model::files::{FileId, FileRef};
 use stormglass_engine::model::ids::{Attempt, CheckpointId, Generation, TaskId};
+use stormglass_engine::model::input_files::RECORDS_PER_FILE;
 use stormglass_engine::node::Node;
 use stormglass_engine::raft::{Membership, ReplicaId};
 use stormglass_engine::services::store;
@@ -206,6 +207,9 @@ impl Run {
         // only their name node.
         let medium = self.setup.scenario.input.medium;
         let is_hidden = matches!(medium, Medium::Queue | Medium::GrowingFiles);
+        // A file can be read when its last record has arrived.
+        let in_files = matches!(medium, Medium::LocalFiles | Medium::StoredFiles);
+        let together = if in_files { RECORDS_PER_FILE } else { 1 };
         let mut all = Vec::new();
         for node in self.places.each(Role::Worker) {
             let Some(Node::Worker(worker)) = world.process(node) else { continue };
@@ -219,7 +223,9 @@ impl Run {
                 // What a source asks for can wait behind much else on thin links.
                 let mut ends = brokers.iter().chain([&node]);
                 let is_far = |end: &NodeId| world.is_busy(end.machine, Device::Network);
-                if reads && (is_hidden || metrics.lag_of(task, now) == 0 || ends.any(is_far)) {
+                if reads
+                    && (is_hidden || metrics.lag_of(task, now, together) == 0 || ends.any(is_far))
+                {
                     continue;
                 }
                 // A source may wait for the answer of a broker that died silently, and any task for

@@ -83,6 +83,15 @@ fn a_machine_that_stays_away_or_returns_after_all_work_prolongs_nothing() {
 }
 
 #[test]
+fn a_slightly_longer_silence_belongs_to_the_last_fault_before_it() {
+    let (faults, restarts) = ([fault(1, 10, 10), fault(2, 60, 61)], [restart(1, 10)]);
+    let silences = [(at(70), Span::secs(6))];
+    let all = history(&faults, &restarts).recoveries_from([].into_iter(), &silences);
+    let lengths: Vec<_> = all.iter().map(|of| (of.fault, of.length())).collect();
+    assert_eq!(lengths, [(Some(1), Span::secs(4)), (Some(2), Span::secs(6))]);
+}
+
+#[test]
 fn the_last_recovery_of_a_job_that_does_not_finish_is_unknown() {
     let faults = [fault(1, 10, 10), fault(2, 50, 50)];
     let restarts = [restart(1, 10), restart(2, 50)];
