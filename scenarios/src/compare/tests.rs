@@ -44,8 +44,8 @@ fn the_same_faults_strike_all_variants() {
     let comparison = ScenarioComparison::new(scenario, variants);
     let runs = comparison.run(&registry, &|_, file| catalog::file(file), 3).unwrap();
     let struck = |run: &ComparedRun| -> Vec<_> {
-        let faults = run.outcome.faults.iter();
-        faults.map(|fault| (fault.at, fault.target.clone(), fault.planned.kind())).collect()
+        let faults = run.outcome.faults.iter().filter(|fault| fault.at.is_some());
+        faults.map(|fault| (fault.at, fault.target.clone(), fault.planned.action.words())).collect()
     };
     assert!(runs.len() > 1 && struck(&runs[0]).len() > 2, "{:?}", struck(&runs[0]));
     assert!(runs.iter().all(|run| struck(run) == struck(&runs[0])));
