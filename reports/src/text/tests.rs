@@ -567,8 +567,8 @@ fn a_topic_says_what_its_readers_miss_or_see_twice_or_late() {
 #[test]
 fn every_skipped_check_and_every_warning_has_its_sentence() {
     let cluster = Cluster::new();
-    let [spout, bolt, sink] = ["words", "count", "publish"].map(|name| cluster.component(name));
     let name = |text: &str| Name(text.to_string());
+    let [spout, bolt, sink] = ["words", "count", "publish"].map(name);
     let skipped = [
         Skipped::NotClaimed { guarantee: name("at-least-once") },
         Skipped::NoOracle,
@@ -598,9 +598,9 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
     let warnings = [
         Warning::NothingPublished { sink, records: 300 },
         Warning::WatermarkStood {
-            bolt,
+            bolt: bolt.clone(),
             time,
-            spout,
+            spout: spout.clone(),
             topic: name("rates"),
             partition,
             newest,

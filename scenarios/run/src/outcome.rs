@@ -158,6 +158,9 @@ pub struct SubmittedFacts {
     pub killed: Option<Instant>,
     /// Records that it has read.
     pub records: u64,
+    /// Records that came too late for one of its bolts.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub late: Vec<LateRecord>,
     /// Number of its restarts.
     pub restarts: usize,
     /// The verdict on it, with its reason.

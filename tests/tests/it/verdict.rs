@@ -218,9 +218,7 @@ fn a_watermark_that_stands_still_is_named() {
     let text = include_str!("../../cases/stuck-watermark.toml");
     let file = include_str!("../../cases/stuck-watermark.csv");
     for settings in mechanisms() {
-        let setup = setup(text, file, settings, &Registry::default(), 0);
-        let rates = setup.topology.find("rates").unwrap().id;
-        let outcome = setup.run();
+        let outcome = setup(text, file, settings, &Registry::default(), 0).run();
         assert_holds(&outcome);
         assert_eq!(outcome.skipped(CheckKind::WholeInput), Some(&Skipped::Endless));
         let [Warning::NothingPublished { .. }, Warning::WatermarkStands { spout, newest, .. }] =
@@ -228,7 +226,7 @@ fn a_watermark_that_stands_still_is_named() {
         else {
             panic!("{settings:?}: {:?}", outcome.warnings)
         };
-        assert_eq!((*spout, newest), (rates, &Some(Name("2026-01-01 00:00:00.000".into()))));
+        assert_eq!((&*spout.0, newest), ("rates", &Some(Name("2026-01-01 00:00:00.000".into()))));
     }
 }
 
@@ -393,4 +391,20 @@ fn a_changelog_cannot_do_without_event_time() {
     let settings = ["recovery=changelog", "checkpoint.event-time=false"];
     let problem = stormglass_scenarios::catalog::load("word-count", &settings).unwrap_err();
     assert!(problem.to_string().contains("would never close"), "{problem}");
+}
+
+#[test]
+fn a_submitted_topology_has_its_warnings_and_skipped_checks_listed() {
+    let host = "name = \"host\"\ntopology.name = \"word-count\"\n\
+                input = { rate = \"100/s\", words.count = 300 }\n\
+                [[submit]]\nat = \"10%\"\nscenario = \"stuck.toml\"";
+    let scenario = Arc::new(Scenario::parse(host, "host.toml").unwrap());
+    let load = |name: &str| match name.ends_with(".toml") {
+        true => Ok(Cow::Borrowed(include_str!("../../cases/stuck-watermark.toml"))),
+        false => Ok(Cow::Borrowed(include_str!("../../cases/stuck-watermark.csv"))),
+    };
+    let outcome = Setup::new(&scenario, &Registry::default(), &load, 0).unwrap().run();
+    assert_eq!(outcome.uncompared(), Some(&Skipped::Endless));
+    let sink = Name("stuck-watermark/publish".into());
+    assert_eq!(outcome.warnings[0], Warning::NothingPublished { sink, records: 2 });
 }

@@ -1,9 +1,9 @@
 //! Verifies: that the broker calls no record gone whose retention is not over, and that a source
 //! gives up only what the broker has called gone (`no-loss`); that what a run cannot finish for the
 //! input's sake is named, and proved: a record is gone with the only copy that there was, or a
-//! user's spout or bolt fails with the same error here, too.
+//! user's spout or bolt fails here, too.
 //!
-//! Does not verify: an error that comes only with restored state (it is named all the same, and not
+//! Does not verify: an error that comes only in the engine (it is named all the same, and not
 //! excused).
 
 use std::cmp::Reverse;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use stormglass_engine::api::component::ComponentError;
 use stormglass_engine::api::topology::Component;
-use stormglass_engine::model::ids::{ComponentId, Generation, Partition, Root, TaskId};
+use stormglass_engine::model::ids::{ComponentId, Partition, Root, TaskId};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::detail::Detail;
@@ -21,7 +21,7 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use super::checker::{Checker, Conditions, Inflicted, Seen};
-use super::evaluation::dataflow::Dataflow;
+use super::evaluation::dataflow::{Dataflow, keeps_state};
 use super::evaluation::order_free::{fails_alone, fails_on_input};
 use super::finding::{Finding, Invariant, Name, Subject, UserText};
 use super::pending::Pending;
@@ -72,8 +72,6 @@ struct RepeatedError {
     /// The last record; none if the error comes from timers or their results.
     root: Option<Root>,
     error: ComponentError,
-    /// The generation of the first failure.
-    since: Generation,
     times: u32,
 }
 
@@ -106,7 +104,7 @@ impl Checker for PoisonInput {
     fn observed(&mut self, seen: &mut Seen<'_>) {
         match seen.what {
             Observation::Input(input) => self.reported(input, seen),
-            Observation::TaskFailed { task, generation } => self.failed(task, generation, seen.at),
+            Observation::TaskFailed { task, .. } => self.failed(task, seen.at),
             _ => {}
         }
     }
@@ -127,7 +125,7 @@ impl Checker for PoisonInput {
 
 impl PoisonInput {
     /// A spout or bolt returned an error on the record that it was executing.
-    fn failed(&mut self, task: TaskId, generation: Generation, now: Instant) {
+    fn failed(&mut self, task: TaskId, now: Instant) {
         let Some((error, in_callback)) = self.reported.take() else { return };
         let Some((_, root)) = self.last.filter(|(last, _)| *last == task) else { return };
         let dataflow = Arc::clone(&self.dataflow);
@@ -137,9 +135,8 @@ impl PoisonInput {
         // The results of a timer belong to the record whose watermark happened to reach it.
         let after_timers = dataflow.upstream(component).any(|of| of.timing.timers.is_some());
         let root = Some(root).filter(|root| !in_callback && !after_timers && !root.is_timer());
-        let before = self.repeated.get(&(component.id, error.0.clone()));
-        let (since, times) = before.map_or((generation, 0), |of| (of.since, of.times));
-        let failure = RepeatedError { root, error, since, times: times + 1 };
+        let times = self.repeated.get(&(component.id, error.0.clone())).map_or(0, |of| of.times);
+        let failure = RepeatedError { root, error, times: times + 1 };
         if self.proved.is_none() && self.is_certain(component, &failure) {
             self.proved = Some((now, self.why(component.id, &failure)));
         }
@@ -147,16 +144,12 @@ impl PoisonInput {
     }
 
     /// Whether an error is that of the job, and no restart gets past it. Without state, a record
-    /// that fails alone always does. With state, the error must have come several times, and also
-    /// without any restored state.
+    /// that fails alone always does. With state, the error must have come several times, and the
+    /// component must fail outside of the engine, too.
     fn is_certain(&self, component: &Component, failure: &RepeatedError) -> bool {
         let (dataflow, log) = (&self.dataflow, &self.log);
         let same = Some((usize::from(component.id.0), failure.error.clone()));
         let alone = || failure.root.is_some_and(|root| fails_alone(dataflow, log, root) == same);
-        let keeps_state = |of: &Component| {
-            let own_cells = of.operator_cells.len() - usize::from(of.timing.clock.is_some());
-            of.is_keyed() || of.remembers || own_cells > 0
-        };
         if !dataflow.upstream(component).chain([component]).any(keeps_state) {
             return alone();
         }
@@ -164,9 +157,12 @@ impl PoisonInput {
             self.failures.get(&(component.id, root)).is_some_and(|(times, _)| *times >= EVERY_TIME)
         });
         // The whole input is evaluated at most once for each doubling.
-        let on_input = || failure.times.is_power_of_two() && fails_on_input(dataflow, log) == same;
-        failure.times >= EVERY_TIME
-            && (stuck && (failure.since == Generation(1) || on_input()) || alone())
+        let on_input = || {
+            let is_due = failure.times == EVERY_TIME || failure.times.is_power_of_two();
+            let is_it = |(at, _): (usize, ComponentError)| at == usize::from(component.id.0);
+            is_due && fails_on_input(dataflow, log).is_some_and(is_it)
+        };
+        failure.times >= EVERY_TIME && (alone() || stuck && on_input())
     }
 
     fn why(&self, component: ComponentId, failure: &RepeatedError) -> Why {

@@ -1,6 +1,5 @@
 //! The checks of a run: which of them ran, why the others did not, and warnings about the job.
 
-use stormglass_engine::model::ids::ComponentId;
 use stormglass_sim::time::Span;
 
 use super::{RunOutcome, Verdict};
@@ -38,7 +37,7 @@ names! {
 pub struct CheckFacts {
     /// The check.
     pub check: CheckKind,
-    /// The sink or metric that it is about, unless it is about the whole job.
+    /// The sink, metric or submitted topology that it is about, unless it is about the whole job.
     pub subject: Option<String>,
     /// The reason, if it did not run.
     pub skipped: Option<Skipped>,
@@ -107,17 +106,17 @@ named! {
     /// Something that breaks no invariant, but that the author of a job probably did not intend.
     Warning:
     /// A sink has published nothing from an input with records.
-    NothingPublished { sink: ComponentId, records: u64 } = "nothing-published":
+    NothingPublished { sink: Name, records: u64 } = "nothing-published":
         "{sink} published nothing from {records:record}",
     /// One partition held the watermark of a bolt while others advanced.
-    WatermarkStood { bolt: ComponentId, time: Span, spout: ComponentId, topic: Name,
+    WatermarkStood { bolt: Name, time: Span, spout: Name, topic: Name,
         partition: u16, newest: Option<Name>, idles: bool } = "watermark-stood":
         "the watermark of {bolt} stood still for {time}, because {spout} read {newest:no event \
         time after *|no event time} from partition {partition} of topic {topic}{idles:|; an idle \
         timeout (`scan.watermark.idle-timeout`, `WatermarkStrategy::idle`) passes over a \
         partition without records}",
     /// At the end of an endless input, one partition holds the watermark of a bolt.
-    WatermarkStands { bolt: ComponentId, waiting: u64, spout: ComponentId, topic: Name,
+    WatermarkStands { bolt: Name, waiting: u64, spout: Name, topic: Name,
         partition: u16, newest: Option<Name>, idles: bool } = "watermark-stands":
         "the watermark of {bolt} stands still with {waiting:record} ahead of it, because {spout} \
         read {newest:no event time after *|no event time} from partition {partition} of topic \
@@ -129,6 +128,19 @@ named! {
     /// A planted bug acted, and no invariant was broken.
     BugNotNoticed { bug: Name, times: u64 } = "bug-not-noticed":
         "the planted bug {bug} was reached {times:time}, and broke no invariant",
+}
+
+impl Warning {
+    /// The same about a submitted topology: its sink or bolt is named `TOPOLOGY/COMPONENT`.
+    pub(crate) fn within(mut self, topology: &str) -> Warning {
+        if let Warning::NothingPublished { sink: name, .. }
+        | Warning::WatermarkStood { bolt: name, .. }
+        | Warning::WatermarkStands { bolt: name, .. } = &mut self
+        {
+            name.0.insert_str(0, &format!("{topology}/"));
+        }
+        self
+    }
 }
 
 impl CheckFacts {

@@ -199,11 +199,18 @@ impl Run {
             let named =
                 |rows: SinkRows| SinkRows { sink: format!("{prefix}/{}", rows.sink), ..rows };
             outcome.rows.extend(of.rows.into_iter().map(named));
+            // A check that ran here says nothing about the first topology.
+            for facts in of.checks.into_iter().filter(|facts| facts.skipped.is_some()) {
+                let part = facts.subject.as_ref().map_or(String::new(), |of| format!("/{of}"));
+                outcome.checks.push(facts.of(&format!("{prefix}{part}")));
+            }
+            outcome.warnings.extend(of.warnings.into_iter().map(|of| of.within(&prefix)));
             outcome.submitted.push(SubmittedFacts {
                 topology: name.to_string(),
                 at: *at,
                 killed,
                 records: of.flow.records,
+                late: of.late,
                 restarts: of.restarts.len(),
                 verdict: of.verdict.words(),
             });

@@ -2,7 +2,7 @@
 //! break nothing.
 
 use stormglass_engine::api::pattern::TIMED_OUT;
-use stormglass_engine::api::topology::{ComponentKind, Input};
+use stormglass_engine::api::topology::{Component, ComponentKind, Input};
 use stormglass_engine::api::window::LATE;
 use stormglass_engine::node::Node;
 use stormglass_format::sql::timestamp_text;
@@ -17,6 +17,10 @@ use crate::scenario::Role;
 
 /// A partition that holds a watermark for this time is reported.
 const STANDSTILL: Span = Span::secs(10);
+
+fn name(component: &Component) -> Name {
+    Name(component.name.to_string())
+}
 
 impl Run {
     /// Samples event time in the sources.
@@ -64,7 +68,7 @@ impl Run {
                 && of.name != DEAD_LETTERS
                 && !of.inputs.iter().all(has_rejects)
         });
-        silent.map(|sink| Warning::NothingPublished { sink: sink.id, records }).collect()
+        silent.map(|sink| Warning::NothingPublished { sink: name(sink), records }).collect()
     }
 
     /// One warning for each source that holds a watermark at the end, or held one for long.
@@ -85,9 +89,10 @@ impl Run {
             let Some((source @ (spout, partition), highest, extent)) = found else { continue };
             named.push(source);
             let (topic, partition) = dataflow.topology.topic_of(partition);
-            let (bolt, topic) = (component.id, Name(topic.to_string()));
+            let (bolt, topic) = (name(component), Name(topic.to_string()));
             let newest = highest.map(|time| Name(timestamp_text(time)));
-            let strategy = dataflow.topology.component(spout).timing.source;
+            let spout = dataflow.topology.component(spout);
+            let (strategy, spout) = (spout.timing.source, name(spout));
             let idles = strategy.is_some_and(|(.., strategy)| strategy.idle.is_some());
             all.push(match extent {
                 Ok(waiting) => Warning::WatermarkStands {

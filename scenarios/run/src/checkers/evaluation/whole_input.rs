@@ -10,14 +10,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use stormglass_engine::api::time::{BEGINNING, LateTuple};
-use stormglass_engine::api::topology::{
-    Component, ComponentKind, ReadRecord, WholeInput, WholeRun,
-};
+use stormglass_engine::api::topology::{Component, ReadRecord, WholeInput, WholeRun};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::{Partition, Root};
 use stormglass_engine::model::log::InputLog;
 
-use super::dataflow::Dataflow;
+use super::dataflow::{Dataflow, keeps_state};
 use super::order_free::event_times;
 use super::results::Results;
 use crate::checkers::checker::{Conditions, Findings};
@@ -68,8 +66,7 @@ impl WholeInputCheck {
         let Some(whole) = topology.whole_input() else {
             return findings.note(CheckKind::WholeInput, Err(Skipped::NoReference));
         };
-        let is_sink = |of: &&Component| matches!(of.kind, ComponentKind::Sink(_));
-        for sink in topology.components().iter().filter(is_sink) {
+        for sink in topology.sinks() {
             let compare = || match topology.is_computed(sink) {
                 true => self.compare(whole, sink, (recovery, late), end),
                 false => Err(Skipped::NoReference),
@@ -179,8 +176,7 @@ impl WholeInputCheck {
     }
 
     fn has_state(&self) -> bool {
-        let keeps = |of: &Component| of.is_keyed() || of.remembers || !of.operator_cells.is_empty();
-        self.dataflow.topology.components().iter().any(keeps)
+        self.dataflow.topology.components().iter().any(keeps_state)
     }
 
     /// The records of each spout, with the watermarks that they met.
