@@ -15,7 +15,7 @@ use crate::protocol::Cx;
 
 /// What a client does.
 #[derive(Clone, Debug)]
-pub enum Work {
+pub enum Workload {
     /// Reads and changes registers at random, until an instant.
     Registers {
         /// How many there are.
@@ -46,13 +46,13 @@ pub struct ClientStep {
 /// The client process.
 #[derive(Clone, Debug)]
 pub struct Client {
-    work: Work,
+    work: Workload,
     asking: Asking,
 }
 
 impl Client {
     /// A client of this cluster.
-    pub fn new(cluster: Arc<Cluster>, work: Work) -> Self {
+    pub fn new(cluster: Arc<Cluster>, work: Workload) -> Self {
         Client { work, asking: Asking::new(cluster) }
     }
 
@@ -85,12 +85,12 @@ impl Client {
         self.asking.calm(cx);
         let now = cx.now();
         match &self.work {
-            Work::Registers { until, .. } if now >= *until => {}
-            Work::Registers { pause, .. } => {
+            Workload::Registers { until, .. } if now >= *until => {}
+            Workload::Registers { pause, .. } => {
                 let pause = Span::nanos(cx.below(pause.as_nanos().max(1)));
                 self.asking.wake(pause, cx);
             }
-            Work::Script(steps) => {
+            Workload::Script(steps) => {
                 if let Some(step) = steps.get(self.asking.number as usize) {
                     self.asking.wake(step.at.since(now), cx);
                 }
@@ -102,7 +102,7 @@ impl Client {
     fn begin(&mut self, cx: &mut Cx) {
         let mut until = Instant::FAR;
         let what = match &self.work {
-            Work::Registers { registers, writes, .. } => {
+            Workload::Registers { registers, writes, .. } => {
                 let key = cx.below(u64::from(*registers).max(1)) as u16;
                 // Values differ, so that a history has few explanations.
                 let value = cx.random() >> 32 | 1;
@@ -110,7 +110,7 @@ impl Client {
                 let call = calls[cx.below(calls.len() as u64) as usize];
                 Asked::Call(key, if *writes { call } else { Call::Read })
             }
-            Work::Script(steps) => {
+            Workload::Script(steps) => {
                 let ClientStep { asked, patience, .. } = &steps[self.asking.number as usize];
                 until = patience.map_or(Instant::FAR, |patience| cx.now() + patience);
                 asked.clone()

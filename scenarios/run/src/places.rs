@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stormglass_engine::api::topology::Topology;
 use stormglass_engine::clients::file_writer::FileWriter;
-use stormglass_engine::clients::operator::{Client, Work};
+use stormglass_engine::clients::operator::{Client, Workload};
 use stormglass_engine::clients::query::QueryClient;
 use stormglass_engine::cluster::Cluster;
 use stormglass_engine::coordinator::Coordinator;
@@ -408,7 +408,8 @@ impl Places {
         let until = Instant::ZERO + input::duration(log);
         for (number, node) in (1..).zip(self.each(Role::Client)) {
             let writes = number % 3 != 0;
-            let work = Work::Registers { registers: REGISTERS, pause: CLIENT_PAUSE, writes, until };
+            let work =
+                Workload::Registers { registers: REGISTERS, pause: CLIENT_PAUSE, writes, until };
             world.boot(node, Node::Client(Client::new(Arc::clone(&cluster), work)));
         }
         for node in self.each(Role::QueryClient) {
@@ -418,7 +419,7 @@ impl Places {
         }
         for node in self.each(Role::Operator) {
             let script = wiring::script(self, topology, plan);
-            let client = Client::new(Arc::clone(&cluster), Work::Script(script));
+            let client = Client::new(Arc::clone(&cluster), Workload::Script(script));
             world.boot(node, Node::Client(client));
         }
     }

@@ -96,6 +96,9 @@ fn every_topic_shrinks_and_keeps_its_limit() {
         CREATE TABLE person (id INT, name STRING, state STRING, came TIMESTAMP(3));
         CREATE TABLE auction (id INT, reserve INT, opened TIMESTAMP(3), ends TIMESTAMP(3),
             seller INT, category INT) WITH ('topic' = 'more');
+        CREATE TABLE bid (auction INT, bidder INT, price INT, channel STRING, at TIMESTAMP(3))
+            WITH ('topic' = 'more');
+        CREATE TABLE unread (id INT);
         SELECT id FROM person UNION ALL SELECT id FROM auction
         """
     "#;

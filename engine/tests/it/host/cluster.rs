@@ -12,7 +12,7 @@ use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::topology::{Delivery, Topology};
 use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::clients::operator::{Client, ClientStep, Work};
+use stormglass_engine::clients::operator::{Client, ClientStep, Workload};
 use stormglass_engine::cluster::{
     CheckpointSettings, Cluster, ControlSettings, FlowSettings, LoadSettings, RaftSettings,
     Recovery, ReplacementSettings, StateSettings, StoreSettings,
@@ -288,7 +288,7 @@ pub(crate) fn image(name: &str, variant: &Variant) -> Node {
                 patience: None,
             };
             let steps = variant.script.iter().map(step);
-            Node::Client(Client::new(cluster, Work::Script(steps.collect())))
+            Node::Client(Client::new(cluster, Workload::Script(steps.collect())))
         }
         "worker" => Node::Worker(Box::new(Worker::new(cluster))),
         _ => panic!("no process is called `{name}`"),

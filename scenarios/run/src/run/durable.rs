@@ -20,6 +20,9 @@ use crate::topologies::Registry;
 use crate::units::Share;
 use crate::{generate, input};
 
+/// A savepoint, and the run that took it.
+type Predecessor = (Arc<Savepoint>, Arc<Setup>);
+
 /// The savepoint with which a job of other numbers of tasks ended when half of the input had
 /// arrived, without faults, and the run of that job; none if it had too much to do to end.
 pub(super) fn predecessor(
@@ -27,7 +30,7 @@ pub(super) fn predecessor(
     registry: &Registry,
     log: &InputLog,
     seed: u64,
-) -> Result<Option<(Arc<Savepoint>, Arc<Setup>)>, Problem> {
+) -> Result<Option<Predecessor>, Problem> {
     let mut calm = halfway(scenario);
     calm.topology.parallelism.extend(std::mem::take(&mut calm.rescaled_from));
     (calm.faults, calm.chaos, calm.queries) = (Vec::new(), Vec::new(), None);

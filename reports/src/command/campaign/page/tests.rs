@@ -90,12 +90,13 @@ fn a_campaign_that_holds_is_short() {
     (holds.runs, holds.holds, holds.disturbed, holds.wanted) = (60, 60, 58, 100_000);
     holds.planted.insert("shared-counter".to_string(), Planted { reached: 10, caught: 0 });
     let many = [&holds; 22];
-    insta::assert_snapshot!(summary(&many, Some("stopped by the time limit"), exit(&many, Share(0)), Terminal::NONE), @"
+    let page = |of: &[&Tally], stopped| summary(of, stopped, exit(of, Share(0)), Terminal::NONE);
+    insta::assert_snapshot!(page(&many, Some("stopped by the time limit")), @"
     holds: 1,320 runs of 22 scenarios, 96.7% of them with faults
     1,320 of 2,200,000 seeds, stopped by the time limit
     planted shared-counter: reached in 220 of 1,320 runs, caught in none
     ");
-    insta::assert_snapshot!(summary(&many[..1], None, exit(&many[..1], Share(0)), Terminal::NONE), @"
+    insta::assert_snapshot!(page(&many[..1], None), @"
     holds: 60 runs of calm, 96.7% of them with faults
 
     scenario  runs  holds  broken  not judged  with faults  faults per run (median)
