@@ -216,6 +216,11 @@ impl Component {
     pub fn is_keyed(&self) -> bool {
         !self.cells.is_empty()
     }
+    /// Whether it has state of any kind: by key, by task, or by partition. Its event time is none.
+    pub fn has_state(&self) -> bool {
+        let has_cells = self.operator_cells.len() > usize::from(self.timing.clock.is_some());
+        self.is_keyed() || self.remembers || has_cells
+    }
     /// Position of the task that reads a partition, if one does.
     pub fn reader_of(&self, partition: Partition) -> Option<u16> {
         let of_mine = self.partitions.contains(&partition.0);

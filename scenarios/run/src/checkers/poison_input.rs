@@ -21,7 +21,7 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use super::checker::{Checker, Conditions, Inflicted, Seen};
-use super::evaluation::dataflow::{Dataflow, keeps_state};
+use super::evaluation::dataflow::Dataflow;
 use super::evaluation::order_free::{fails_alone, fails_on_input};
 use super::finding::{Finding, Invariant, Name, Subject, UserText};
 use super::pending::Pending;
@@ -150,7 +150,7 @@ impl PoisonInput {
         let (dataflow, log) = (&self.dataflow, &self.log);
         let same = Some((usize::from(component.id.0), failure.error.clone()));
         let alone = || failure.root.is_some_and(|root| fails_alone(dataflow, log, root) == same);
-        if !dataflow.upstream(component).chain([component]).any(keeps_state) {
+        if !dataflow.upstream(component).chain([component]).any(Component::has_state) {
             return alone();
         }
         let stuck = failure.root.is_none_or(|root| {

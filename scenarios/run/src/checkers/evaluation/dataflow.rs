@@ -412,9 +412,3 @@ fn any_java_hash(value: &Value) -> i32 {
         Value::List(items) => polynomial(1, items.iter().map(java_hash)),
     }
 }
-
-/// Whether a spout or bolt has state of its own; its watermark does not count.
-pub(crate) fn keeps_state(component: &Component) -> bool {
-    let has_cells = component.operator_cells.len() > usize::from(component.timing.clock.is_some());
-    component.is_keyed() || component.remembers || has_cells
-}

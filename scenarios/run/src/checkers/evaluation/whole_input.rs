@@ -15,7 +15,7 @@ use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::{Partition, Root};
 use stormglass_engine::model::log::InputLog;
 
-use super::dataflow::{Dataflow, keeps_state};
+use super::dataflow::Dataflow;
 use super::order_free::event_times;
 use super::results::Results;
 use crate::checkers::checker::{Conditions, Findings};
@@ -176,7 +176,7 @@ impl WholeInputCheck {
     }
 
     fn has_state(&self) -> bool {
-        self.dataflow.topology.components().iter().any(keeps_state)
+        self.dataflow.topology.components().iter().any(Component::has_state)
     }
 
     /// The records of each spout, with the watermarks that they met.

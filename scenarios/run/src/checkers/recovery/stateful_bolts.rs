@@ -18,7 +18,8 @@
 //!
 //! Tuples without an anchor may be lost, and what comes of them.
 //!
-//! Does not verify: values; order; children of a record that nobody ever executed.
+//! Does not verify: values; order; children of a record that nobody ever executed. After a tree has
+//! failed, a component behind a bolt with state need only have some effect of the record.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -88,6 +89,8 @@ pub(crate) struct StatefulBolts {
     pending: Vec<u64>,
     max_pending: u32,
     owed: Owed,
+    /// By component: see [`owed::repeating`].
+    repeating: Vec<bool>,
     /// By partition: the number of records.
     ends: Vec<u64>,
 }
@@ -198,6 +201,7 @@ impl StatefulBolts {
             pending: vec![0; tasks],
             max_pending: run.scenario.acking.max_pending,
             owed: Owed::default(),
+            repeating: owed::repeating(&dataflow.topology),
             ends,
             dataflow,
         }
@@ -321,9 +325,9 @@ impl StatefulBolts {
         *pending = pending.saturating_sub(1);
     }
 
-    fn is_source(&self, task: TaskId) -> bool {
-        let component = ComponentId(self.component_of(task));
-        matches!(self.dataflow.topology.component(component).kind, ComponentKind::Spout(_))
+    /// Whether a task is that of a spout with state by partition.
+    fn remembers(&self, task: TaskId) -> bool {
+        self.dataflow.topology.component(ComponentId(self.component_of(task))).remembers
     }
 
     /// A source reads a record. If it rebuilds state, it must have begun early enough.
@@ -341,7 +345,9 @@ impl StatefulBolts {
     fn reached(&mut self, (task, generation): (TaskId, Generation), update: Update, keyed: bool) {
         let component = usize::from(self.component_of(task));
         if generation == self.generation && !self.at_most_once {
-            self.owed.on_executed(ComponentId(component as u16), update.root, update.child);
+            let (by, repeats) =
+                (ComponentId(component as u16), self.repeating[usize::from(update.from)]);
+            self.owed.on_executed(by, update.root, update.child, repeats);
         }
         if keyed && self.commits {
             self.tasks[usize::from(task.0)].updates.push(update);
@@ -541,9 +547,11 @@ impl Mechanism for StatefulBolts {
 
     fn observed(&mut self, seen: &mut Seen<'_>) {
         match seen.what {
+            // A source of an older generation may continue with what it has read. Only a spout
+            // with state can emit something for the same record in another generation.
             Observation::Ended { task, generation, root, unused }
                 if self.counts(generation)
-                    && (generation == self.generation || !self.is_source(task)) =>
+                    && (generation == self.generation || !self.remembers(task)) =>
             {
                 self.excuse(task, root, unused);
             }

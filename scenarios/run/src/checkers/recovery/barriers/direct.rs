@@ -258,7 +258,9 @@ impl Direct {
         self.sums.finish(dataflow, findings);
         // Timers in processing time write on after the last checkpoint, which the oracle has seen.
         let mut ahead = BTreeSet::new();
-        for (task, written) in (0..=u16::MAX).map(TaskId).zip(&self.written) {
+        let has_timers = dataflow.topology.components().iter().any(|of| of.timing.processing);
+        for (task, written) in (0..=u16::MAX).map(TaskId).zip(&self.written).filter(|_| has_timers)
+        {
             let Some((component, _)) = of_component(dataflow, task) else { continue };
             ahead.extend(written.iter().map(|(key, (.., print))| ((component, *key), *print)));
         }

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use smallvec::SmallVec;
+use stormglass_engine::api::topology::Topology;
 use stormglass_engine::model::ids::{Child, ComponentId, Root};
 
 /// The executed tuples of the records that are not passed yet.
@@ -24,6 +25,9 @@ struct Reading {
     /// Whether further tuples are left out, because they may belong to another tree than the one
     /// that lets the position pass. Observations do not say which tree a tuple belongs to.
     closed: bool,
+    /// Whether a tree has failed. Its tuples may still be executed, even after those of the next
+    /// one. Only tuples that every reading repeats are owed then.
+    has_failed: bool,
 }
 
 impl Owed {
@@ -48,17 +52,21 @@ impl Owed {
         }
     }
 
-    /// A tree has failed. Its tuples may still be executed, even after those of the next one.
     pub(super) fn on_failed(&mut self, root: Root) {
-        self.0.entry(root).and_modify(Reading::close);
+        if let Some(reading) = self.0.get_mut(&root) {
+            reading.executed.clear();
+            reading.has_failed = true;
+        }
     }
 
     pub(super) fn on_unanchored(&mut self, to: ComponentId, root: Root, child: Child) {
         self.0.entry(root).or_default().unanchored.insert((to, child));
     }
 
-    pub(super) fn on_executed(&mut self, by: ComponentId, root: Root, child: Child) {
-        if let Some(reading) = self.0.get_mut(&root).filter(|reading| !reading.closed) {
+    /// `repeats` says whether every reading of the record leads to this tuple.
+    pub(super) fn on_executed(&mut self, by: ComponentId, root: Root, child: Child, repeats: bool) {
+        let counts = |reading: &&mut Reading| !reading.closed && (repeats || !reading.has_failed);
+        if let Some(reading) = self.0.get_mut(&root).filter(counts) {
             reading.executed.push((by, child));
         }
     }
@@ -76,6 +84,18 @@ impl Owed {
         let passed = Root::new(next.partition(), 0)..next;
         self.0.extract_if(passed, |_, _| true).for_each(drop);
     }
+}
+
+/// By component: whether it emits the same tuples each time that a record is read, because neither
+/// it nor any component before it has state.
+pub(super) fn repeating(topology: &Topology) -> Vec<bool> {
+    let mut repeats = vec![false; topology.components().len()];
+    for component in topology.in_order() {
+        let inputs = component.inputs.iter().all(|input| repeats[usize::from(input.from.0)]);
+        let asks_others = !component.reads.is_empty() || component.manual_ack;
+        repeats[usize::from(component.id.0)] = inputs && !component.has_state() && !asks_others;
+    }
+    repeats
 }
 
 impl Reading {

@@ -147,6 +147,19 @@ fn a_record_that_no_sink_has_shown_is_lost_if_it_is_passed() {
 }
 
 #[test]
+fn every_update_of_a_record_that_failed_once_must_be_committed() {
+    let mut history = History::new();
+    history.execute(WORDS, TaskId::BROKER, 0, Child::ROOT);
+    history.acking(failed(WORDS, 0));
+    history.flow(0);
+    history.versioned(Some(1), Versioning::Prepared, 7);
+    history.execute(COUNT, WORDS, 0, Child::ROOT.step(1));
+    history.decide(1);
+    history.kept(1);
+    assert_eq!(history.found(), Some((Invariant::NoLoss, history.passed_early("count"))));
+}
+
+#[test]
 fn what_comes_again_is_counted_and_allowed() {
     let mut history = History::new();
     history.flow(0);
