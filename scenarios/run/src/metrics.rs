@@ -522,6 +522,11 @@ impl Metrics {
         first.map(|record| record.arrival).min().unwrap_or(Instant::ZERO)
     }
 
+    /// Sum of the offsets that sources have committed without a checkpoint.
+    pub(crate) fn committed_offsets(&self) -> u64 {
+        self.kept.iter().sum()
+    }
+
     /// How far all components have come. It never becomes less. With acking, records are executed
     /// again without a restore: there it is the records that are read and acked for the first time.
     pub(crate) fn come(&self, acking: bool) -> u64 {

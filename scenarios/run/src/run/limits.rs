@@ -2,8 +2,8 @@
 //!
 //! Both are counted by the simulation, not read from the operating system, so a run ends at the
 //! same event on every machine. Memory is an estimate: the state of all tasks, plus all that was
-//! emitted or added to state since the last checkpoint or restart. Channels, open transactions and
-//! checkers may hold that much.
+//! emitted or added to state since the last checkpoint, commit or restart. Channels, open
+//! transactions and checkers may hold that much.
 
 use stormglass_engine::model::ids::{Generation, TaskId};
 use stormglass_engine::node::Node;
@@ -33,7 +33,7 @@ const STATE_COPIES: u64 = 3;
 #[derive(Clone, Debug)]
 pub(super) struct Limits {
     max: Work,
-    /// Number of completed checkpoints and the generation, at the last sample.
+    /// Completed checkpoints plus committed offsets, and the generation, at the last sample.
     epoch: (u64, Generation),
     /// Charged bytes when `epoch` last changed.
     released: u64,
@@ -88,7 +88,8 @@ impl Run {
     pub(super) fn sample_limits(&mut self, now: Instant) {
         let Some(limits) = &mut self.limits else { return };
         let (observer, charged) = (self.world.watcher(), self.world.work().bytes);
-        let epoch = (observer.metrics.completed(), observer.protocols.generations.generation);
+        let commits = observer.metrics.completed() + observer.metrics.committed_offsets();
+        let epoch = (commits, observer.protocols.generations.generation);
         if epoch != limits.epoch {
             (limits.epoch, limits.released) = (epoch, charged);
             // A measurement reads all state. Small runs never make one, and large ones few.

@@ -15,6 +15,7 @@ use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::Instant;
 
 use super::{Run, Setup};
+use crate::checkers::finding::UserText;
 use crate::input::{self, Loader};
 use crate::outcome::{RunOutcome, Verdict};
 use crate::problem::{Problem, suggest};
@@ -47,9 +48,26 @@ pub(super) fn input(
         let seed = RandomStream::new(seed, &[fingerprint(name.as_bytes())]).next_u64();
         let path = format!("topics.{name}");
         let spouts = spouts_of(topology, log.partitions.len());
-        log = log.beside(scenario.records(&path, topic, &spouts, registry, seed, loader)?);
+        log = log.beside(guarded(scenario, &path, || {
+            scenario.records(&path, topic, &spouts, registry, seed, loader)
+        })?);
     }
     Ok((InputLog { endless: scenario.input.endless, ..log }, facts))
+}
+
+/// Makes the records of the topic at `path`. That calls user code, whose panic is the user's error.
+fn guarded(
+    scenario: &Scenario,
+    path: &str,
+    records: impl FnOnce() -> Result<InputLog, Problem>,
+) -> Result<InputLog, Problem> {
+    catch_unwind(AssertUnwindSafe(records)).unwrap_or_else(|panic| {
+        let UserText(message) = UserText::of_panic(&*panic);
+        let message =
+            format!("a panic occurred while the records of `{path}` were made: {message}");
+        let help = "look at the topic's generator, and at `record_key` of the spouts that read it";
+        Err(scenario.origin.problem(path, message).help(help))
+    })
 }
 
 /// The spouts that read the topic whose partitions begin with this one.
@@ -76,7 +94,9 @@ fn first(
     let InputSource::Topic { from, sink, isolation, settings, limit, .. } = &scenario.input.source
     else {
         let spouts = spouts_of(topology, 0);
-        let log = scenario.records("input", &scenario.input, &spouts, registry, seed, loader)?;
+        let log = guarded(scenario, "input", || {
+            scenario.records("input", &scenario.input, &spouts, registry, seed, loader)
+        })?;
         return Ok((log, None));
     };
     let wrong = |path: &str, message: String, help: String| {
