@@ -59,7 +59,8 @@ pub struct Bug {
 /// What catches a bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Checker {
-    /// One of these invariants is the first to break.
+    /// One of these invariants is the first to break. A test holds the bug's own scenario to the
+    /// first of the list; the others can come before it in other seeds and scenarios.
     Invariants(&'static [Invariant]),
     /// A run differs from its own clone.
     CheckFork,

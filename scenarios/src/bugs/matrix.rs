@@ -9,7 +9,8 @@ use super::{Bug, Checker, Plant};
 use crate::checkers::finding::Invariant;
 
 /// A bug of the engine: its name, place and source; its description; the scenario and settings that
-/// reach it, and the invariants of which one must break first; why no checker can catch it, if so.
+/// reach it; the invariant that breaks first there, and those that may in other runs; why no
+/// checker can catch it, if so.
 macro_rules! bug {
     ($name:literal $bug:ident, $source:literal: $story:literal
      in $scenario:literal $(with $settings:expr,)? breaks $($invariant:ident)|+
@@ -24,19 +25,6 @@ macro_rules! bug {
             $(settings: $settings,)?
             ..UNNAMED
         }$(.harmless($why))?
-    };
-}
-
-/// A bug of event time: the oracle has an event time of its own, and any comparison with it may be
-/// the first to differ.
-macro_rules! time_bug {
-    ($name:literal $bug:ident, $source:literal: $story:literal) => {
-        time_bug!($name $bug, $source: $story in "swarm-time")
-    };
-    ($name:literal $bug:ident, $source:literal: $story:literal in $scenario:literal) => {
-        bug!($name $bug, $source: $story
-            in $scenario
-            breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut)
     };
 }
 
@@ -105,7 +93,7 @@ pub(super) const ROWS: &[Bug] = &[
         in "flight-delays" breaks VisibleOnlyWhenComplete),
     bug!("restore-one-too-far" RestoreOneTooFar, "an off-by-one error":
         "after a restore, a source skips one record"
-        in "flight-delays" breaks NoLoss | LegalOrder),
+        in "flight-delays" breaks LegalOrder | NoLoss),
     bug!("local-state-unchecked" LocalStateUnchecked, "KAFKA-7192":
         "a task restores files from its local disk without checking that they belong to the \
          checkpoint"
@@ -144,7 +132,7 @@ pub(super) const ROWS: &[Bug] = &[
         in "unreadable" breaks RestoreLatest),
     bug!("unknown-outcome-deleted" UnknownOutcomeDeleted, "FLINK-22494":
         "the files of a checkpoint are deleted although its completion may have succeeded"
-        in "unknown" breaks RestoreLatest | DurableFiles),
+        in "unknown" breaks DurableFiles | RestoreLatest),
     bug!("operator-state-lost" OperatorStateLost, "an operator that restores only keyed state":
         "a restore ignores operator state and broadcast state"
         in "states" breaks StateEqualsOracle | LegalOrder | ConsistentCut),
@@ -164,13 +152,13 @@ pub(super) const ROWS: &[Bug] = &[
     bug!("savepoint-subsumes" SavepointSubsumes, "FLINK-21351":
         "a savepoint replaces the last checkpoint, whose files are deleted while tasks still need \
          them"
-        in "savepoints" with INCREMENTS, breaks Progress | RestoreLatest | DurableFiles),
+        in "savepoints" with INCREMENTS, breaks DurableFiles | Progress | RestoreLatest),
     bug!("file-name-reused" FileNameReused, "FLINK-29095":
         "two attempts write an increment under the same name, and the older file is kept"
         in "increments" with &["cluster.workers=4"], breaks StateEqualsOracle | RestoreLatest),
     bug!("discard-outlives-restart" DiscardOutlivesRestart, "FLINK-7268":
         "a checkpoint aborted by a restart releases its files after the restore that uses them"
-        in "increments" breaks Progress | RestoreLatest | DurableFiles),
+        in "increments" breaks RestoreLatest | Progress | DurableFiles),
     bug!("savepoint-not-restored" SavepointNotRestored, "FLINK-10354":
         "a restart ignores a savepoint although sinks have committed up to it"
         in "savepoints" breaks VisibleOnlyWhenComplete | RestoreLatest | ConsistentCut),
@@ -185,17 +173,17 @@ pub(super) const ROWS: &[Bug] = &[
         in "retries" breaks Linearizable),
     bug!("committable-forgotten" CommittableForgotten, "FLINK-23896":
         "a sink forgets a transaction after any answer to its commit, even an error"
-        in "handover" breaks NoLoss | Progress),
+        in "handover" breaks Progress | NoLoss),
     bug!("notify-precondition" NotifyPrecondition, "FLINK-10377":
         "a sink fails when a checkpoint completes and there is nothing to commit"
         in "handover" breaks Progress),
     bug!("aborted-with-checkpoint" AbortedWithCheckpoint,
         "TwoPhaseCommitSinkFunction: an aborted checkpoint must not abort the transaction":
         "a sink drops its transaction when the checkpoint is aborted"
-        in "handover" breaks NoLoss | Progress),
+        in "handover" breaks Progress | NoLoss),
     bug!("expired-unfenced" ExpiredUnfenced, "KAFKA-6119":
         "a sink can still write to a transaction that has expired"
-        in "paused-writer" breaks NoLoss | OutputEqualsOracle | Progress),
+        in "paused-writer" breaks Progress | NoLoss | OutputEqualsOracle),
     bug!("flush-not-awaited" FlushNotAwaited, "FlinkKafkaProducer: setFlushOnCheckpoint(false)":
         "a sink acknowledges a checkpoint before the receiver has confirmed its earlier records"
         in "handover" with &["topology.sinks.publish=plain", "guarantee=at-least-once"],
@@ -213,7 +201,7 @@ pub(super) const ROWS: &[Bug] = &[
     bug!("cap-blocks-retries" CapBlocksRetries, "STORM-2343":
         "records that wait for a retry count as pending, so that the limit on pending records \
          blocks them"
-        in "trees" breaks Progress | NoStall),
+        in "trees" breaks NoStall | Progress),
     bug!("raft-vote-unchecked" RaftVoteUnchecked, "dissertation 3.6.1":
         "a replica votes without comparing the candidate's log with its own"
         in "points" breaks LeaderCompleteness),
@@ -222,7 +210,7 @@ pub(super) const ROWS: &[Bug] = &[
         in "votes" breaks OneVote | ElectionSafety),
     bug!("raft-vote-kept" RaftVoteKept, "dissertation 3.4":
         "a replica keeps its vote in later terms, until no candidate can win"
-        in "votes" breaks Progress | ElectionSafety | Available | Detection),
+        in "votes" breaks Available | Progress | ElectionSafety | Detection),
     bug!("raft-truncate-always" RaftTruncateAlways, "hashicorp/raft 0f31a01":
         "an append truncates the log behind it even without a conflict"
         in "flow" breaks StateMachineSafety | DurableQuorum | Progress),
@@ -243,7 +231,7 @@ pub(super) const ROWS: &[Bug] = &[
         in "even" breaks DurableQuorum | ElectionSafety),
     bug!("raft-membership-late" RaftMembershipLate, "dissertation 4.1":
         "a membership change takes effect only when it is committed"
-        in "membership" breaks DurableQuorum | OneChange),
+        in "membership" breaks OneChange | DurableQuorum),
     bug!("raft-membership-unguarded" RaftMembershipUnguarded, "raft-dev, July 2015":
         "membership can change during another change, or before the leader has committed in its \
          term"
@@ -268,21 +256,21 @@ pub(super) const ROWS: &[Bug] = &[
         in "lease" breaks Linearizable),
     bug!("raft-inflight-leak" RaftInflightLeak, "etcd raft e419ba5":
         "the number of bytes in flight is not reset with the number of messages"
-        in "flow" breaks Progress | Available),
+        in "flow" breaks Available | Progress),
     bug!("raft-vote-lost-on-compaction" RaftVoteLostOnCompaction, "redisraft 46a6ad0":
         "compaction of the log loses the current term and vote"
         in "votes" breaks OneVote | ElectionSafety),
     bug!("fetched-offset-unchecked" FetchedOffsetUnchecked,
         "Kafka's fetch protocol: an answer starts with the batch that contains the offset":
         "a source does not check the offsets of the records that it receives"
-        in "input" breaks LegalOrder | ConsistentCut | NoDuplicate),
+        in "input" breaks NoDuplicate | LegalOrder | ConsistentCut),
     bug!("offset-reset-silent" OffsetResetSilent, "Kafka's auto.offset.reset=earliest":
         "a source whose next record was deleted silently continues with the earliest one left"
         in "input" with &["input.retention=3s", "fault.1.crash.down=6s"],
-        breaks NoLoss | LegalOrder | ConsistentCut),
+        breaks ConsistentCut | NoLoss | LegalOrder),
     bug!("published-twice" PublishedTwice, "KIP-98: a producer without sequence numbers":
         "the broker appends a record again when its producer retries"
-        in "input" breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle),
+        in "input" breaks StateEqualsOracle | LegalOrder | OutputEqualsOracle),
     bug!("sink-window-ignored" SinkWindowIgnored, "a sink without back-pressure":
         "a sink ignores back-pressure from the receiver"
         in "storm" breaks Progress,
@@ -320,10 +308,10 @@ pub(super) const ROWS: &[Bug] = &[
                    out for those that wait"),
     bug!("backlog-overtaken" BacklogOvertaken, "STORM-996":
         "a small message overtakes larger ones that wait for a connection with a full buffer"
-        in "thin-links" breaks LegalOrder | ConsistentCut | DurableFiles),
+        in "thin-links" breaks DurableFiles | LegalOrder | ConsistentCut),
     bug!("source-left-throttled" SourceLeftThrottled, "STORM-1949":
         "a source is not polled again when back-pressure ends"
-        in "overtaken" breaks Progress | NoStall),
+        in "overtaken" breaks NoStall | Progress),
     bug!("open-batch-left-behind" OpenBatchLeftBehind,
         "an unaligned checkpoint without the buffer that is being filled":
         "tuples of a batch that is not full yet are sent after the barrier, and not saved"
@@ -343,19 +331,19 @@ pub(super) const ROWS: &[Bug] = &[
     bug!("restored-partitions-lost" RestoredPartitionsLost, "like FLINK-6006":
         "after a change of its parallelism, a source drops the partitions that other tasks had read"
         in "savepoints" with &["input.partitions=2", "rescaled-from.words=2"],
-        breaks NoLoss | ConsistentCut | Progress),
+        breaks ConsistentCut | NoLoss | Progress),
     bug!("newest-transaction-recovered" NewestTransactionRecovered, "like FLINK-29627":
         "a restored sink commits only the newest of several pre-committed transactions"
-        in "handover" with &["fault.3.at=25%..40%"], breaks NoLoss | Progress),
+        in "handover" with &["fault.3.at=25%..40%"], breaks Progress | NoLoss),
     bug!("departed-still-used" DepartedStillUsed, "like SPARK-32653":
         "a supervisor that has left the cluster still counts as a place for tasks"
         in "elastic" breaks OnlyMembers),
     bug!("next-read-again" NextReadAgain, "storm-contrib#36":
         "a source that reads a failed record again reads the next one again, too"
-        in "trees" breaks ReadOnce | PendingLimit),
+        in "trees" breaks PendingLimit | ReadOnce),
     bug!("fenced-sink-continues" FencedSinkContinues, "FLINK-8086":
         "a sink whose transaction has timed out ignores that it is fenced off"
-        in "paused-writer" breaks NoLoss | Progress),
+        in "paused-writer" breaks Progress | NoLoss),
     bug!("answer-dropped" AnswerDropped, "like pulsar#24926":
         "a service drops an answer that does not fit into the connection's buffer"
         in "thin-links" breaks Progress | NoStall),
@@ -386,7 +374,7 @@ pub(super) const ROWS: &[Bug] = &[
     bug!("pre-commits-compacted" PreCommitsCompacted, "like redpanda#5163":
         "the receiver loses pre-committed transactions when it compacts its log"
         in "handover" with &["fault.3.crash={who=\"receiver\",down=\"1s\"}"],
-        breaks NoLoss | Progress),
+        breaks Progress | NoLoss),
     bug!("file-name-not-synced" FileNameNotSynced, "braft#254":
         "a store acknowledges a file before its name is durable"
         in "replicated" with &["disk.sync=50ms"], breaks DurableFiles),
@@ -401,7 +389,7 @@ pub(super) const ROWS: &[Bug] = &[
         in "swarm-control" breaks Progress | NoStall),
     bug!("rollback-keeps-txid" RollbackKeepsTxid, "Storm's BaseStatefulBoltExecutor":
         "after a rollback, a stateful bolt ignores steps of the transaction before"
-        in "trees" breaks Progress | NoStall),
+        in "trees" breaks NoStall | Progress),
     bug!("late-answer-taken" LateAnswerTaken, "ARTEMIS-4936":
         "a query client takes a late answer to an earlier question for the awaited one"
         in "queries" breaks CurrentAnswers),
@@ -426,31 +414,43 @@ pub(super) const ROWS: &[Bug] = &[
     bug!("pending-forgotten" PendingForgotten, "a spout that is opened anew":
         "a source that survives a failure forgets which records are under way"
         in "trees" with &["recovery=acking"], breaks NoLoss),
-    time_bug!("watermark-of-fastest" WatermarkOfFastest, "a minimum that is a maximum":
-        "a bolt with two inputs takes the watermark of the fastest one"),
-    time_bug!("idle-holds-back" IdleHoldsBack, "FLINK-18934":
-        "an idle input holds event time back"),
-    time_bug!("watermark-forgotten" WatermarkForgotten, "FLINK-5601":
-        "event time starts again after a restore, and closed windows open again"),
-    time_bug!("watermark-overtakes-results" WatermarkOvertakesResults,
+    bug!("watermark-of-fastest" WatermarkOfFastest, "a minimum that is a maximum":
+        "a bolt with two inputs takes the watermark of the fastest one"
+        in "swarm-time" breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
+    bug!("idle-holds-back" IdleHoldsBack, "FLINK-18934":
+        "an idle input holds event time back"
+        in "swarm-time" breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
+    bug!("watermark-forgotten" WatermarkForgotten, "FLINK-5601":
+        "event time starts again after a restore, and closed windows open again"
+        in "swarm-time" breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
+    bug!("watermark-overtakes-results" WatermarkOvertakesResults,
         "a watermark that is forwarded first":
-        "a bolt forwards a watermark before it calls the timers up to it"),
-    time_bug!("timer-too-late" TimerTooLate, "an off-by-one error":
-        "a timer is called when event time has passed it, not when it has reached it"),
-    time_bug!("timers-not-restored" TimersNotRestored, "a timer service without its snapshot":
-        "restored timers are never called"),
-    time_bug!("deleted-timer-kept" DeletedTimerKept, "a timer that cannot be cancelled":
-        "a deleted timer is called"),
-    time_bug!("called-timer-kept" CalledTimerKept, "a timer that only memory forgets":
-        "a timer that was called is called again after a restore"),
-    time_bug!("stale-watermark-seen" StaleWatermarkSeen, "a watermark that is cached per batch":
-        "a bolt sees a new watermark only with the next batch, and counts late tuples"),
-    time_bug!("source-time-forgotten" SourceTimeForgotten, "FLINK-5601, for sources":
-        "a restored source has forgotten the highest event time of its partitions"),
-    time_bug!("disorder-ignored" DisorderIgnored, "Flink's AscendingTimestampsWatermarks":
-        "a source creates watermarks as if records were in order"),
-    time_bug!("end-of-input-missed" EndOfInputMissed, "a bounded input without a last watermark":
-        "a source does not report the end of its input, and the last windows stay open"),
+        "a bolt forwards a watermark before it calls the timers up to it"
+        in "swarm-time" breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
+    bug!("timer-too-late" TimerTooLate, "an off-by-one error":
+        "a timer is called when event time has passed it, not when it has reached it"
+        in "swarm-time" breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
+    bug!("timers-not-restored" TimersNotRestored, "a timer service without its snapshot":
+        "restored timers are never called"
+        in "swarm-time" breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
+    bug!("deleted-timer-kept" DeletedTimerKept, "a timer that cannot be cancelled":
+        "a deleted timer is called"
+        in "swarm-time" breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
+    bug!("called-timer-kept" CalledTimerKept, "a timer that only memory forgets":
+        "a timer that was called is called again after a restore"
+        in "swarm-time" breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
+    bug!("stale-watermark-seen" StaleWatermarkSeen, "a watermark that is cached per batch":
+        "a bolt sees a new watermark only with the next batch, and counts late tuples"
+        in "swarm-time" breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
+    bug!("source-time-forgotten" SourceTimeForgotten, "FLINK-5601, for sources":
+        "a restored source has forgotten the highest event time of its partitions"
+        in "swarm-time" breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
+    bug!("disorder-ignored" DisorderIgnored, "Flink's AscendingTimestampsWatermarks":
+        "a source creates watermarks as if records were in order"
+        in "swarm-time" breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
+    bug!("end-of-input-missed" EndOfInputMissed, "a bounded input without a last watermark":
+        "a source does not report the end of its input, and the last windows stay open"
+        in "swarm-time" breaks ConsistentCut | StateEqualsOracle | OutputEqualsOracle | LegalOrder),
     bug!("restore-cut-short" RestoreCutShort, "a restore that ends too early":
         "a task begins to work before its last key group is restored"
         in "topics" breaks OutputEqualsOracle),
@@ -459,7 +459,7 @@ pub(super) const ROWS: &[Bug] = &[
         in "topics" breaks Progress | NoLoss | LegalOrder | OutputEqualsOracle),
     bug!("position-behind-state" PositionBehindState, "a commit in two steps":
         "a transaction commits the state of a task, but not its place in the input"
-        in "topics" breaks Progress | NoDuplicate | LegalOrder | OutputEqualsOracle),
+        in "topics" breaks NoDuplicate | Progress | LegalOrder | OutputEqualsOracle),
     bug!("acknowledged-up-to" AcknowledgedUpTo, "AMQP's `multiple`, set by mistake":
         "a queue takes the acknowledgement of one record for those of all that its reader received \
          before"
@@ -543,11 +543,11 @@ pub(super) const ROWS: &[Bug] = &[
     bug!("undone-changes-read" UndoneChangesRead, "a decoder that forgets who has aborted":
         "the changes of a transaction that was undone can be read"
         in "database"
-        breaks OutputEqualsOracle | StateEqualsOracle | LegalOrder | ViewEqualsTables),
+        breaks LegalOrder | OutputEqualsOracle | StateEqualsOracle | ViewEqualsTables),
     bug!("old-key-missing" OldKeyMissing, "a table without replica identity":
         "an update that changes the key of a row does not tell the old one"
         in "database"
-        breaks OutputEqualsOracle | StateEqualsOracle | LegalOrder | ViewEqualsTables),
+        breaks LegalOrder | OutputEqualsOracle | StateEqualsOracle | ViewEqualsTables),
     bug!("read-before-commit" ReadBeforeCommit, "PostgreSQL's `synchronous_commit = off`":
         "changes can be read before their commit is durable"
         in "database" breaks CommittedRecords),
@@ -560,7 +560,7 @@ pub(super) const ROWS: &[Bug] = &[
         in "swarm-database" with PREPARED, breaks OutputEqualsOracle),
     bug!("conflict-ignored" ConflictIgnored, "`ON CONFLICT DO NOTHING`, set by mistake":
         "a database leaves a row as it is when an idempotent sink writes another one with its key"
-        in "database" breaks OutputEqualsOracle | NoLoss),
+        in "database" breaks NoLoss | OutputEqualsOracle),
     bug!("standby-answers" StandbyAnswers,
         "PostgreSQL's `synchronous_commit = on` without `remote_apply`":
         "look-ups in a database are answered by a standby, which is one commit behind"
@@ -571,7 +571,7 @@ pub(super) const ROWS: &[Bug] = &[
     bug!("copy-counts-too" CopyCountsToo, "a race between two leaders":
         "what a copy of a source has read counts although another copy was first"
         in "topics" with &["recovery=active-replication", "flow.fetch=3"],
-        breaks NoDuplicate | LegalOrder | NoLoss),
+        breaks LegalOrder | NoDuplicate | NoLoss),
     bug!("window-not-replayed" WindowNotReplayed, "a consumer that does not seek back":
         "sources that have to rebuild state start at their committed offsets"
         in "swarm-recovery" with REPLAY, breaks RestoreLatest),
@@ -580,7 +580,7 @@ pub(super) const ROWS: &[Bug] = &[
         in "swarm-lookups" breaks NoLoss | Progress),
     bug!("cleaned-before-batch" CleanedBeforeBatch, "SPARK-6222":
         "the files of a checkpoint are deleted when the next batch starts, not when it completes"
-        in "swarm-recovery" with BATCHES, breaks DurableFiles | RestoreLatest | Progress),
+        in "swarm-recovery" with BATCHES, breaks RestoreLatest | DurableFiles | Progress),
     bug!("acker-without-ticks" AckerWithoutTicks, "STORM-2786":
         "an acker gets no ticks, and never forgets incomplete trees"
         in "swarm-lookups" breaks MemoryReleased),
@@ -595,7 +595,7 @@ pub(super) const ROWS: &[Bug] = &[
         in "swarm-acking" breaks NoLoss),
     bug!("prepared-by-one" PreparedByOne, "a two-phase commit that does not wait for all":
         "a transaction is committed when the first stateful bolt has prepared it"
-        in "swarm-acking" breaks ConsistentCut | RestoreLatest),
+        in "swarm-acking" breaks RestoreLatest | ConsistentCut),
     bug!("failures-never-expire" FailuresNeverExpire, "a rate without a window":
         "the restart strategy `failure-rate` counts failures older than its interval"
         in "swarm-recovery" with &["draw=[]", FAILURE_RATE], breaks RestartStrategy),
@@ -624,36 +624,48 @@ pub(super) const ROWS: &[Bug] = &[
                 { at = "8500ms", crash = { who = "worker-of:count" } },
             ]"#,
         ],
-        breaks OutputEqualsOracle | NoDuplicate | NoLoss | Progress | LegalOrder),
-    time_bug!("partner-not-noted" PartnerNotNoted, "an outer join that forgets its matches":
-        "a tuple that has found a partner is published without one, too" in "swarm-joins"),
-    time_bug!("partner-dropped-early" PartnerDroppedEarly, "a cleanup without the interval":
+        breaks Progress | OutputEqualsOracle | NoDuplicate | NoLoss | LegalOrder),
+    bug!("partner-not-noted" PartnerNotNoted, "an outer join that forgets its matches":
+        "a tuple that has found a partner is published without one, too"
+        in "swarm-joins"
+        breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
+    bug!("partner-dropped-early" PartnerDroppedEarly, "a cleanup without the interval":
         "a join drops a tuple when the watermark reaches it, not its last partner"
-        in "swarm-joins"),
-    time_bug!("newest-version-joined" NewestVersionJoined, "a look-up by processing time":
-        "a join with the row at a time takes the newest one" in "swarm-joins"),
-    time_bug!("pattern-by-arrival" PatternByArrival, "a pattern without event time":
-        "events go through a pattern in the order of their arrival" in "swarm-joins"),
-    time_bug!("pattern-outlives-its-time" PatternOutlivesItsTime, "a timeout by timers alone":
-        "a partial match takes events that come after its time" in "swarm-joins"),
-    time_bug!("retraction-ignored" RetractionIgnored, "an aggregate for streams that only grow":
-        "a group of SQL keeps rows that are taken back" in "swarm-sql"),
-    time_bug!("lonely-row-kept" LonelyRowKept, "an outer join without its retraction":
+        in "swarm-joins"
+        breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
+    bug!("newest-version-joined" NewestVersionJoined, "a look-up by processing time":
+        "a join with the row at a time takes the newest one"
+        in "swarm-joins"
+        breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
+    bug!("pattern-by-arrival" PatternByArrival, "a pattern without event time":
+        "events go through a pattern in the order of their arrival"
+        in "swarm-joins"
+        breaks ConsistentCut | StateEqualsOracle | OutputEqualsOracle | LegalOrder),
+    bug!("pattern-outlives-its-time" PatternOutlivesItsTime, "a timeout by timers alone":
+        "a partial match takes events that come after its time"
+        in "swarm-joins"
+        breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
+    bug!("retraction-ignored" RetractionIgnored, "an aggregate for streams that only grow":
+        "a group of SQL keeps rows that are taken back"
+        in "swarm-sql" breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
+    bug!("lonely-row-kept" LonelyRowKept, "an outer join without its retraction":
         "an outer join of SQL does not take back the row without a partner when one comes"
-        in "swarm-sql"),
-    time_bug!("rank-forgets-others" RankForgetsOthers, "a ranking for streams that only grow":
-        "a ranking of SQL has no row to follow one that is taken back" in "swarm-sql"),
-    time_bug!("first-row-by-arrival" FirstRowByArrival, "a deduplication by arrival":
-        "SQL gives out the row of a key that arrived first, not the earliest" in "swarm-sql"),
+        in "swarm-sql" breaks ConsistentCut | StateEqualsOracle | OutputEqualsOracle | LegalOrder),
+    bug!("rank-forgets-others" RankForgetsOthers, "a ranking for streams that only grow":
+        "a ranking of SQL has no row to follow one that is taken back"
+        in "swarm-sql" breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
+    bug!("first-row-by-arrival" FirstRowByArrival, "a deduplication by arrival":
+        "SQL gives out the row of a key that arrived first, not the earliest"
+        in "swarm-sql" breaks ConsistentCut | StateEqualsOracle | OutputEqualsOracle | LegalOrder),
     bug!("nonces-start-again" NoncesStartAgain, "like KRACK, CVE-2017-13077":
         "after a restart, a worker encrypts messages with nonces of its first life"
         in "swarm-wire" breaks UniqueNonces),
     bug!("damaged-frame-skipped" DamagedFrameSkipped, "a parser that looks for the next message":
         "a worker drops a damaged message, and reads on over the same connection"
-        in "swarm-wire" breaks NoLoss | LegalOrder | ConsistentCut | NoStall | Progress),
+        in "swarm-wire" breaks LegalOrder | NoLoss | ConsistentCut | NoStall | Progress),
     bug!("replayed-frame-taken" ReplayedFrameTaken, "an encryption without a replay window":
         "a worker takes a message that it has received before"
-        in "swarm-wire" breaks NoDuplicate | LegalOrder | ConsistentCut),
+        in "swarm-wire" breaks ConsistentCut | NoDuplicate | LegalOrder),
     bug!("newest-record-compacted" NewestRecordCompacted, "an off-by-one error":
         "compaction of a topic removes the newest record of a key, too"
         in "accounts" breaks OutputEqualsOracle),
@@ -662,7 +674,7 @@ pub(super) const ROWS: &[Bug] = &[
         in "accounts" breaks StateEqualsOracle | OutputEqualsOracle),
     bug!("events-applied-twice" EventsAppliedTwice, "a snapshot without its place in the journal":
         "with event sourcing, the events of a snapshot are applied again after it"
-        in "swarm-joins" breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder),
+        in "swarm-joins" breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle),
     bug!("old-owner-answers" OldOwnerAnswers, "a request without its generation":
         "a task that reads state of another component takes the answer of an owner of an older \
          generation"
@@ -670,7 +682,7 @@ pub(super) const ROWS: &[Bug] = &[
     bug!("writes-pass-barriers" WritesPassBarriers, "a write beside the flow of tuples":
         "a task executes what others write to its state even if the channel waits for a barrier, \
          so that it counts again after a restart"
-        in "swarm-remote" with OTHERS, breaks LegalOrder | ConsistentCut | StateEqualsOracle),
+        in "swarm-remote" with OTHERS, breaks ConsistentCut | LegalOrder | StateEqualsOracle),
     bug!("counter-unlocked" CounterUnlocked, "a counter without its lock":
         "a node of a distributed table adds to what is durable of a counter, though more is being \
          written"
@@ -680,5 +692,5 @@ pub(super) const ROWS: &[Bug] = &[
         in "swarm-table" with UPDATES, breaks Linearizable),
     bug!("batch-in-parts" BatchInParts, "Cassandra's unlogged batches":
         "the rows of a batch are sent to the nodes of a distributed table one by one"
-        in "swarm-table" with UPDATES, breaks ReplicasAgree | AcknowledgedRows),
+        in "swarm-table" with UPDATES, breaks AcknowledgedRows | ReplicasAgree),
 ];

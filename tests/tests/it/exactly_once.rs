@@ -1,6 +1,7 @@
 //! The laws of the judges, over seeds, planted bugs, triggers, and bolts that fail.
 
 use stormglass_engine::observation::Observation;
+use stormglass_scenarios::bugs::Checker;
 use stormglass_scenarios::bugs::hunt::{CleanRuns, HuntResult};
 use stormglass_scenarios::case::Case;
 use stormglass_scenarios::checkers::finding::{Finding, Invariant, Name, Subject};
@@ -133,23 +134,33 @@ const REACHED_AT: &[(&str, u64)] = &[
 
 #[test]
 fn every_planted_bug_is_caught_by_the_checker_that_should() {
-    let mut clean = CleanRuns::default();
+    let (mut clean, mut wrong) = (CleanRuns::default(), Vec::new());
     for (number, bug) in bugs::ALL.iter().enumerate() {
         let known = REACHED_AT.iter().find(|(name, _)| *name == bug.name);
         let from = known.map_or(0, |(_, seed)| *seed);
         let seeds = from..if bug.harmless.is_some() { from + 2 } else { 300 };
         let hunt = bug.hunt(seeds, 1, &catalog::file, &|_| String::new(), &mut clean).unwrap();
+        let first = match bug.checker {
+            Checker::Invariants(all) => all.first(),
+            Checker::CheckFork => None,
+        };
         match &hunt.result {
             HuntResult::Missed if bug.harmless.is_some() => {}
+            HuntResult::Caught { by, .. } if first.is_some_and(|first| first.name() != by) => {
+                wrong.push(format!("{} breaks {by}, not the first invariant of its row", bug.name));
+            }
             // A few are enough: they stand together.
             HuntResult::Caught { by, seed, .. } if number % 32 == 0 => {
                 assert_replays(bug, *seed, by);
             }
             HuntResult::Caught { .. } => {}
-            _ => panic!("{hunt:#?}"),
+            _ => wrong.push(format!("{hunt:?}")),
         }
-        assert!(hunt.clean_passes, "the clean engine fails where {} is caught", bug.name);
+        if !hunt.clean_passes {
+            wrong.push(format!("the clean engine fails where {} is caught", bug.name));
+        }
     }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
 /// What is said of a catch can be seen again, and its case ends the same to the byte.
