@@ -39,7 +39,7 @@ impl fmt::Display for Reason {
 pub fn admits(scenario: &Scenario, plan: &Plan, candidate: &PlannedFault) -> Result<(), Reason> {
     let harm = candidate.action.kind().harm();
     for &role in roles(candidate) {
-        if harm == Harm::LostDisk && scenario.input.medium.lies_with(role) {
+        if scenario.input.medium.is_lost_by(candidate.action.kind(), role) {
             let why = "the input lies on that disk".to_string();
             return Err(Reason { harm, role, promise: Promise::MayStop, why });
         }

@@ -3,7 +3,7 @@
 use super::target::{reach, time};
 use super::{action, trigger};
 use crate::problem::{Wrong, wrong};
-use crate::scenario::{FaultSpec, Harm, Role, Scenario, Time, When};
+use crate::scenario::{FaultSpec, Role, Scenario, Time, When};
 
 pub(super) fn check(scenario: &Scenario, fault: &FaultSpec) -> Result<(), Wrong> {
     match &fault.when {
@@ -60,7 +60,7 @@ pub(super) fn struck(scenario: &Scenario, fault: &FaultSpec) -> Result<(), Wrong
         When::At(_) => Role::Coordinator,
     });
     action::check(&scenario.cluster, action, target, role)?;
-    if action.kind().harm() == Harm::LostDisk && scenario.input.medium.lies_with(role) {
+    if scenario.input.medium.is_lost_by(action.kind(), role) {
         let help = "remove the fault, or `input.medium`";
         return wrong("who", "the input lies in files on that disk, and would be lost", help);
     }

@@ -4,7 +4,7 @@ use stormglass_engine::topic::log::Isolation;
 use stormglass_sim::settings::{self, Field, Mistake, Schema, SettingsValue, TreeNode};
 use stormglass_sim::time::Span;
 
-use super::Role;
+use super::{ActionKind, Harm, Role};
 use crate::units::{Between, Rate, Share, names};
 
 /// What is processed: records that arrive evenly, unless the rest says otherwise. Record `i`,
@@ -65,6 +65,13 @@ impl Medium {
             Medium::LocalFiles => matches!(role, Role::Worker | Role::Supervisor),
             Medium::StoredFiles | Medium::GrowingFiles => matches!(role, Role::Store),
         }
+    }
+
+    /// Whether a fault of a process of this role can destroy records that nobody writes again. A
+    /// misdirected write lands in any file of its disk; only stores have other copies to read.
+    pub fn is_lost_by(self, fault: ActionKind, role: Role) -> bool {
+        let overwrites = fault == ActionKind::MisdirectedWrites && self == Medium::LocalFiles;
+        self.lies_with(role) && (fault.harm() == Harm::LostDisk || overwrites)
     }
 }
 
