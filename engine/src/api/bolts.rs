@@ -143,8 +143,8 @@ impl Bolt for Deduplicate {
         declarer.state(self.seen).input_key(.., &self.keys).input_fields(.., &self.fields);
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        if cx.get(self.seen).is_none() {
-            cx.put(self.seen, true.into());
+        if self.seen.get(cx).is_none() {
+            self.seen.put(cx, true.into());
             cx.emit(&[pick(tuple, &self.keys)?, pick(tuple, &self.fields)?].concat());
         }
         Ok(())

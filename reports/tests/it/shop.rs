@@ -16,7 +16,7 @@ fn topology() -> TopologyBuilder {
     let order = ["order"];
     let orders = Deduplicate::new(&order, &["merchant", "time", "euros"]);
     builder.bolt("new-orders", orders, 2).fields("orders", &order);
-    let payments = Deduplicate::new(&order, &["time"]);
+    let payments = Deduplicate::new(&order, &["time"]).ttl(Ttl::new(Span::hours(1)));
     builder.bolt("new-payments", payments, 2).fields("payments", &order);
 
     // A row of the join has `order`, the later `time` of the two, `merchant` and `euros`.

@@ -330,8 +330,12 @@ impl SinkRecorder {
             });
             return;
         }
+        let kind = values.first().and_then(Value::as_str).and_then(RowKind::named);
+        // A field `change` that holds no kind of change is an ordinary field.
+        if kind.is_none() && changed.is_some() && !self.rows.fields.contains(&all[0]) {
+            self.rows.fields.insert(0, all[0].clone());
+        }
         self.executed.entry(id).or_insert_with(|| {
-            let kind = values.first().and_then(Value::as_str).and_then(RowKind::named);
             let key = self.delivery.is_keyed().then(|| fingerprint(&pick(values, key)));
             let (kind, values, fields) = match (kind, changed) {
                 (Some(kind), Some(fields)) => (Some(kind), &values[1..], fields),

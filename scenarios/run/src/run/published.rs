@@ -66,7 +66,8 @@ impl Run {
             let rows = visible.as_ref()?.iter().find(|rows| rows.sink == sink.name)?;
             let has_kinds = sink.inputs.iter().all(|input| RowField::has_changes(topology, input));
             let outputs = rows.changes.iter().map(|change| {
-                let kind = has_kinds.then(|| Value::from(change.kind.name()));
+                let is_plain = change.row.fields.first().is_some_and(|of| of.name == "change");
+                let kind = (has_kinds && !is_plain).then(|| Value::from(change.kind.name()));
                 kind.into_iter().chain(change.row.values.iter().cloned()).collect()
             });
             Some(outputs.collect())
