@@ -1,6 +1,7 @@
 //! One run on one page: the verdict, the faults, the recoveries, throughput and latency, and the
 //! command that repeats it.
 
+use stormglass_engine::api::time::END;
 use stormglass_engine::api::topology::Topology;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::{
@@ -469,7 +470,11 @@ impl Report<'_> {
         line("late", format!("{}, {fate}", plural(flow.late, "late record")));
         for LateRecord { component, record, time, watermark, .. } in late.iter().take(MOST_LATE) {
             let behind = words::span(Span::millis(watermark.abs_diff(*time).min(MOST_BEHIND)));
-            line("", format!("{record} was {behind} behind the watermark of `{component}`"));
+            let how = match *watermark {
+                END => "came after the end of the input".to_string(),
+                _ => format!("was due {behind} before the watermark"),
+            };
+            line("", format!("{record} {how} of `{component}`"));
         }
         if late.len() > MOST_LATE {
             line("", "`--json` lists all of them".to_string());
@@ -499,7 +504,11 @@ impl Report<'_> {
         let DuplicateFacts { updates, outputs, lost } = self.outcome.duplicates;
         if self.scenario.guarantee != Guarantee::ExactlyOnce {
             let (updates, outputs) = (plural(updates, "update"), plural(outputs, "output"));
-            line("duplicates", format!("{updates} of state, {outputs}"));
+            // After a replay, a bolt with state may emit a result again for another record.
+            let has_state = self.topology.components().iter().any(|of| of.has_state());
+            let is_bound = has_state && self.outcome.flow.replayed > 0;
+            let least = if is_bound { "at least " } else { "" };
+            line("duplicates", format!("{least}{updates} of state, {least}{outputs}"));
             if lost > 0 {
                 line("lost", plural(lost, "effect"));
             }

@@ -22,6 +22,7 @@
 //! [rows](TestRun::rows), or keep its results as a snapshot:
 //! `insta::assert_snapshot!(simulation.run(7).redacted())`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -39,6 +40,7 @@ use crate::cli::{CommandResult, ExitStatus};
 use crate::export::OutputArgs;
 use crate::files::{self, Files};
 use crate::page::Terminal;
+use crate::stderr::note;
 use crate::summary::Report;
 use crate::{panics, shell};
 
@@ -79,6 +81,8 @@ pub struct TestRun {
     pub page: String,
     /// The guarantee that the run was checked for.
     guarantee: Guarantee,
+    /// Sentences by the name of their kind.
+    warnings: BTreeMap<String, String>,
 }
 
 impl Simulation {
@@ -146,7 +150,8 @@ impl Simulation {
         })
     }
 
-    /// Runs seeds until one breaks an invariant.
+    /// Runs seeds until one breaks an invariant. Each kind of warning, such as a result that was
+    /// not compared, is written to standard error once, also if the test passes.
     ///
     /// # Panics
     /// If a seed breaks an invariant: with the report that explains it, and the command that runs
@@ -155,9 +160,15 @@ impl Simulation {
     pub fn holds(&self, seeds: Range<u64>) {
         let replays = or_panic(self.case()).is_some();
         let mut unjudged = format!("there is no seed in {seeds:?}");
-        let mut judged = false;
+        let (mut judged, mut warned) = (false, BTreeSet::new());
         for seed in seeds {
-            let TestRun { outcome, page, .. } = self.run_with(seed, RowRecording::First, false);
+            let TestRun { outcome, page, warnings, .. } =
+                self.run_with(seed, RowRecording::First, false);
+            for (name, sentence) in warnings {
+                if warned.insert(name) {
+                    note!("warning: seed {} of {}: {sentence}", outcome.seed, self.name);
+                }
+            }
             match outcome.verdict {
                 Verdict::Broken { .. } => {
                     panic!("seed {} of {} failed\n\n{page}", outcome.seed, self.name)
@@ -205,7 +216,8 @@ impl Simulation {
         let mut answer = CommandResult::new(page, ExitStatus::of(&outcome.verdict));
         outputs.finish(&report, files, &mut answer);
         let page = answer.text + &answer.notes;
-        Ok(TestRun { outcome, page, guarantee: scenario.guarantee })
+        let warnings = report.names().warnings(&outcome);
+        Ok(TestRun { outcome, page, guarantee: scenario.guarantee, warnings })
     }
 
     fn try_run(
@@ -235,7 +247,8 @@ impl Simulation {
         };
         let panic = panic.map_or(String::new(), |panic| format!("panic   {}\n", panic.place));
         let page = report.page() + &panic;
-        Ok(TestRun { outcome, page, guarantee: scenario.guarantee })
+        let warnings = report.names().warnings(&outcome);
+        Ok(TestRun { outcome, page, guarantee: scenario.guarantee, warnings })
     }
 
     /// Writes the case of a failure.

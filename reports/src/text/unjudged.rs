@@ -1,9 +1,11 @@
 //! Why a run is not judged: what it has not finished, and what the faults destroyed for good.
 
+use std::collections::BTreeMap;
+
 use stormglass_engine::observation::{AbortReason, Suspicion};
 use stormglass_scenarios::budget::{Destroyed, Proof, quorum};
 use stormglass_scenarios::checkers::pending::{Failing, Obstacle, Pending, Standstill, Still};
-use stormglass_scenarios::outcome::{Skipped, Warning, Why};
+use stormglass_scenarios::outcome::{RunOutcome, Skipped, Verdict, Warning, Why};
 use stormglass_scenarios::scenario::Role;
 use stormglass_sim::fault::DamageKind;
 
@@ -41,6 +43,20 @@ impl Names<'_> {
     pub fn skipped(&self, why: &Skipped) -> String {
         let (template, facts) = why.told();
         self.fill(template, &facts, None)
+    }
+
+    /// Of a run that holds: a sentence for each kind of warning about the job, and for a result
+    /// that was not compared, by name. Planted bugs are left out.
+    pub fn warnings(&self, outcome: &RunOutcome) -> BTreeMap<String, String> {
+        let of_job = outcome.warnings.iter().filter(|warning| {
+            !matches!(warning, Warning::BugNotReached { .. } | Warning::BugNotNoticed { .. })
+        });
+        let of_job = of_job.map(|warning| (warning.name(), self.warning(warning)));
+        let uncompared = outcome
+            .uncompared()
+            .map(|why| (why.name(), format!("the result was not compared: {}", self.skipped(why))));
+        let all = of_job.chain(uncompared).filter(|_| outcome.verdict == Verdict::Holds);
+        all.map(|(name, sentence)| (name.to_string(), sentence)).collect()
     }
 
     /// A warning about the job.
@@ -84,6 +100,9 @@ impl Names<'_> {
             ),
             Pending::Waiting { batches } => {
                 format!("{} in topics between tasks", plural(batches.into(), "batch"))
+            }
+            Pending::EndOfInput { task } => {
+                format!("no completed checkpoint covers the last watermark of {}", self.task(task))
             }
             Pending::InFlight { tuples } => {
                 format!(

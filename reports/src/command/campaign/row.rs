@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use stormglass_engine::api::topology::Topology;
-use stormglass_scenarios::outcome::{Cause, Quantiles, RunOutcome, Verdict, Warning};
+use stormglass_scenarios::outcome::{Cause, Quantiles, RunOutcome, Verdict};
 use stormglass_scenarios::places::Places;
 use stormglass_scenarios::scenario::{Moment, Phase, ProtocolRole, Scenario};
 use stormglass_scenarios::signature::Signature;
@@ -107,19 +107,6 @@ pub(super) enum Said {
     },
 }
 
-/// The warnings of a run that holds. Planted bugs are counted separately.
-fn warnings(outcome: &RunOutcome, names: &Names<'_>) -> BTreeMap<String, String> {
-    let of_job = outcome.warnings.iter().filter(|warning| {
-        !matches!(warning, Warning::BugNotReached { .. } | Warning::BugNotNoticed { .. })
-    });
-    let of_job = of_job.map(|warning| (warning.name(), names.warning(warning)));
-    let uncompared = outcome
-        .uncompared()
-        .map(|why| (why.name(), format!("the result was not compared: {}", names.skipped(why))));
-    let all = of_job.chain(uncompared).filter(|_| outcome.verdict == Verdict::Holds);
-    all.map(|(name, sentence)| (name.to_string(), sentence)).collect()
-}
-
 impl Row {
     /// The row of a run.
     pub(super) fn of(outcome: &RunOutcome, scenario: &Scenario, topology: &Topology) -> Row {
@@ -173,7 +160,7 @@ impl Row {
             answered: leaders.answered,
             seen: seen.map(|(name, _)| name.to_string()).collect(),
             reached: outcome.reached.iter().map(|(name, n)| (name.to_string(), *n)).collect(),
-            warnings: warnings(outcome, &names),
+            warnings: names.warnings(outcome),
         }
     }
 

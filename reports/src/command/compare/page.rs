@@ -146,6 +146,7 @@ fn notes(results: &Results) -> Vec<(&'static str, String)> {
         if let Some(Example { seed, why, .. }) = &of.first_not_judged {
             notes.push(("not judged", format!("{label}, first with seed {seed}: {why}")));
         }
+        notes.extend(of.warnings.values().map(|text| ("warning", format!("{label}, {text}"))));
         if let Some(unknown) = results.runs.points[variant].unknown_recoveries() {
             notes.push(("unknown", format!("{label}: {}", unknown_in(unknown, of.runs))));
         }

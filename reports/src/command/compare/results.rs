@@ -59,6 +59,9 @@ pub(super) struct Verdicts {
     /// Runs whose recovery time is unknown, by reason.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) recovery_time_unknown: BTreeMap<&'static str, u64>,
+    /// The first sentence of each kind of warning in runs that hold, by name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) warnings: BTreeMap<String, String>,
     /// Whether it gets the faults of the first variant.
     pub(super) same_faults: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -96,6 +99,7 @@ impl Results {
             faults: 0,
             effective_faults: 0,
             recovery_time_unknown: BTreeMap::new(),
+            warnings: BTreeMap::new(),
             same_faults: variant.shares_faults,
             first_broken: None,
             first_not_judged: None,
@@ -137,6 +141,11 @@ impl Results {
             *of.recovery_time_unknown.entry(why.name()).or_default() += 1;
         }
         let names = Names { places: Places::new(scenario), topology };
+        for (name, sentence) in names.warnings(outcome) {
+            of.warnings
+                .entry(name)
+                .or_insert(format!("first with seed {}: {sentence}", outcome.seed));
+        }
         let example = |why, replay| Some(Example { seed: outcome.seed.to_string(), why, replay });
         match &outcome.verdict {
             Verdict::Holds => of.holds += 1,

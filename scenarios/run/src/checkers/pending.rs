@@ -21,6 +21,8 @@ pub enum Pending {
     Waiting { batches: u32 },
     /// Tuples in flight that a checkpoint holds.
     InFlight { tuples: u64 },
+    /// The last watermark of a source, which no completed checkpoint covers.
+    EndOfInput { task: TaskId },
     /// Outputs of a completed checkpoint that are not visible; none if their number is not known.
     Outputs { task: TaskId, outputs: Option<u64>, checkpoint: CheckpointId },
     /// The broker no longer has the next record, and `records` in all.

@@ -113,7 +113,7 @@ named! {
         partition: u16, newest: Option<Name>, idles: bool } = "watermark-stood":
         "the watermark of {bolt} stood still for {time}, because {spout} read {newest:no event \
         time after *|no event time} from partition {partition} of topic {topic}{idles:|; an idle \
-        timeout (`scan.watermark.idle-timeout`, `WatermarkStrategy::idle`) passes over a \
+        timeout (`scan.watermark.idle-timeout`, `.idle_after(..)`) passes over a \
         partition without records}",
     /// At the end of an endless input, one partition holds the watermark of a bolt.
     WatermarkStands { bolt: Name, waiting: u64, spout: Name, topic: Name,
@@ -121,7 +121,7 @@ named! {
         "the watermark of {bolt} stands still with {waiting:record} ahead of it, because {spout} \
         read {newest:no event time after *|no event time} from partition {partition} of topic \
         {topic}{idles:|; an idle timeout (`scan.watermark.idle-timeout`, \
-        `WatermarkStrategy::idle`) passes over a partition without records}",
+        `.idle_after(..)`) passes over a partition without records}",
     /// A planted bug was switched on, and its code never ran.
     BugNotReached { bug: Name } = "bug-not-reached":
         "the planted bug {bug} was never reached, so this run says nothing about it",
@@ -177,11 +177,18 @@ impl RunOutcome {
         self.checks.iter().any(|of| of.check == check && of.skipped.is_none())
     }
     /// The reason why a table was not compared, although the topology can compute it from the whole
-    /// input or the scenario has its expected rows.
+    /// input or the scenario has its expected rows; or why no comparison of any kind was made,
+    /// although the recovery mechanism has an oracle.
     pub fn uncompared(&self) -> Option<&Skipped> {
         let of_tables = [CheckKind::WholeInput, CheckKind::ExpectedRows];
         let all = self.checks.iter().filter(|of| of_tables.contains(&of.check));
-        all.filter_map(|of| of.skipped.as_ref()).find(|why| **why != Skipped::NoReference)
+        let mut skipped = all.filter_map(|of| of.skipped.as_ref());
+        skipped.find(|why| **why != Skipped::NoReference).or_else(|| {
+            let is_compared = of_tables.iter().any(|check| self.checked(*check));
+            let is_due =
+                |why: &&Skipped| !matches!(why, Skipped::NoOracle | Skipped::NotClaimed { .. });
+            self.skipped(CheckKind::Outputs).filter(is_due).filter(|_| !is_compared)
+        })
     }
     /// The reason why a check did not run, for the first subject for which it did not.
     pub fn skipped(&self, check: CheckKind) -> Option<&Skipped> {

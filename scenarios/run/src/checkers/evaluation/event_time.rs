@@ -49,6 +49,12 @@ impl SpoutTime {
             .for_each(|task| *task = Told { ticks: task.ticks, ..Told::default() });
     }
 
+    /// A task that reads partitions, and has not sent the last watermark.
+    pub(crate) fn unfinished_task(&self) -> Option<usize> {
+        let mut readers = self.tasks.iter().take(self.partitions.len().saturating_sub(self.first));
+        readers.position(|told| told.watermark != Some(END))
+    }
+
     /// A task says something without a record. False if this is not its next time.
     pub(crate) fn ticks(&mut self, task: usize, number: u32) -> bool {
         self.tasks[task].ticks += 1;

@@ -325,7 +325,7 @@ impl Barriers {
             let (at, (&covered, records)) = both.find(|(_, (next, end))| **next < *end)?;
             Some(Pending::Records { partition: Partition(at as u16), covered, records })
         });
-        behind.or_else(|| self.oracle.under_way())
+        behind.or_else(|| self.oracle.under_way()).or_else(|| self.oracle.awaited_end())
     }
 }
 

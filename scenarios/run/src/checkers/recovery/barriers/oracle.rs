@@ -36,6 +36,7 @@ use crate::checkers::evaluation::results::Results;
 use crate::checkers::evaluation::table::{Table, encode_values};
 use crate::checkers::finding::Finding;
 use crate::checkers::late::Late;
+use crate::checkers::pending::Pending;
 use crate::outcome::ReopenedWindow;
 
 mod collector;
@@ -208,6 +209,15 @@ impl Oracle {
                 }
             }
         }
+    }
+
+    /// A source whose end of event time no checkpoint covers. One whose partitions are empty sends
+    /// it without a record, so the positions do not tell.
+    pub(crate) fn awaited_end(&self) -> Option<Pending> {
+        let mut spouts = self.dataflow.topology.components().iter().zip(&self.times);
+        let task = spouts
+            .find_map(|(spout, time)| spout.tasks().nth(time.as_ref()?.unfinished_task()?))?;
+        (!self.blind && !self.log.endless).then_some(Pending::EndOfInput { task })
     }
 
     /// A new generation starts from the last completed checkpoint: scratch and ways are new, and
