@@ -163,6 +163,11 @@ impl Checkpoints {
         }
     }
 
+    /// Whether a checkpoint or savepoint is in progress.
+    pub(crate) fn has_pending(&self) -> bool {
+        !self.pending.is_empty()
+    }
+
     /// The next checkpoint is wanted at once.
     pub fn hurry(&mut self) {
         let asked = self.queue.contains(&CheckpointRequest::Hurried)

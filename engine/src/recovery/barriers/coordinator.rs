@@ -165,14 +165,24 @@ impl Coordination for Rounds {
 impl Rounds {
     /// Sets the timer for the next checkpoint, if it may begin.
     fn schedule(&mut self, env: &mut Env) {
-        if let Some(due) = self.checkpoints.due(&env.checkpoint_settings()) {
+        let due = self.checkpoints.due(&env.checkpoint_settings());
+        if let Some(due) = due.filter(|_| !self.awaits_batch(env)) {
             env.timer(due.since(env.cx.now()), DUE);
         }
     }
 
+    /// Whether the only micro-batch that may be in progress is. Even a savepoint waits then: its
+    /// barrier would add records to that batch, which a restart from the batch would count again.
+    fn awaits_batch(&self, env: &Env) -> bool {
+        let cluster = env.cluster();
+        let is_serial =
+            cluster.recovery.batches().is_some() && cluster.checkpoint.max_concurrent == 1;
+        is_serial && self.checkpoints.has_pending()
+    }
+
     /// Asks for an id if a checkpoint is due now.
     fn trigger_if_due(&mut self, env: &mut Env) {
-        if !env.is_running() || env.metadata().ending().is_some() {
+        if !env.is_running() || env.metadata().ending().is_some() || self.awaits_batch(env) {
             return;
         }
         if self.checkpoints.reserve(&env.checkpoint_settings(), env.cx.now()).is_some() {
