@@ -499,8 +499,14 @@ fn joined_with_late(
     // By side: the rows that have a partner, with the number of their copies that have one.
     let mut met: [BTreeMap<Row, usize>; 2] = Default::default();
     for both in &pairs {
-        met[0].insert(both[..width].to_vec(), usize::MAX);
-        met[1].insert(both[width..].to_vec(), usize::MAX);
+        met[0].insert(both[..width].to_vec(), 0);
+        met[1].insert(both[width..].to_vec(), 0);
+    }
+    // A late copy of a row may miss the partner that the copies on time have.
+    for (met, rows) in met.iter_mut().zip(&on_time) {
+        for row in rows {
+            met.get_mut(row).into_iter().for_each(|copies| *copies += 1);
+        }
     }
     let (condition, mut alone) = (Expression::all(on.to_vec()), Vec::new());
     for one in &late {

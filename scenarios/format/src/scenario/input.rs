@@ -67,11 +67,12 @@ impl Medium {
         }
     }
 
-    /// Whether a fault of a process of this role can destroy records that nobody writes again. A
-    /// misdirected write lands in any file of its disk; only stores have other copies to read.
+    /// Whether a fault of a process of this role can destroy records that nobody writes again.
+    /// Misdirected writes and rotten reads damage any file; only stores have other copies to read.
     pub fn is_lost_by(self, fault: ActionKind, role: Role) -> bool {
-        let overwrites = fault == ActionKind::MisdirectedWrites && self == Medium::LocalFiles;
-        self.lies_with(role) && (fault.harm() == Harm::LostDisk || overwrites)
+        let damages = matches!(fault, ActionKind::MisdirectedWrites | ActionKind::RottenReads);
+        let damages = damages && self == Medium::LocalFiles;
+        self.lies_with(role) && (fault.harm() == Harm::LostDisk || damages)
     }
 }
 
