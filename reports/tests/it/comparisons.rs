@@ -76,3 +76,16 @@ fn runs_without_a_verdict_decide_the_exit_code() {
     assert_eq!(ended.code, Some(2), "{ended:?}");
     assert!(ended.out.contains("not judged"), "{}", ended.out);
 }
+
+/// The oracle for changelogs cannot repeat the timers of windows.
+#[test]
+fn a_result_that_was_not_compared_is_named_by_each_command() {
+    let folder = Folder::new("not-compared");
+    let small = ["page-views", "--set=input.for=3s", "--set=recovery=changelog"];
+    let against = ["--seeds=1", "--against=cluster.workers=5"];
+    for (command, more) in [("run", &[][..]), ("campaign", &["--seeds=1"]), ("compare", &against)] {
+        let out = folder.run(&[&[command], &small[..], more].concat()).out;
+        let words = out.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(words.contains("the result was not compared"), "{command}: {out}");
+    }
+}

@@ -115,3 +115,26 @@ fn a_window_finds_its_fields_in_each_input() {
     topology.watermark("payments", 3_600_000).unwrap();
     assert_eq!(topology.take_published()[0][4], 2.into());
 }
+
+#[test]
+fn a_field_may_be_called_change() {
+    let prices = || {
+        let mut builder = TopologyBuilder::new("prices");
+        builder.spout("words", Words, 1);
+        let rise = |word: &Tuple<'_>| vec![2.into(), word.values[0].clone()];
+        builder.bolt("count", Transform::map(&["change", "symbol"], rise), 1).shuffle("words");
+        builder.sink("publish", 1).shuffle("count");
+        builder
+    };
+    let settings = ["topology.name=prices", "fault=[]", "input.words.count=50"];
+    let registry = Registry::default().with("prices", prices);
+    let run = Simulation::set("word-count", &settings).with(registry).run(0);
+    assert!(run.page.contains("visible at  change  symbol"), "{}", run.page);
+}
+
+#[test]
+#[should_panic(expected = "a panic occurred while the records of `input` were made: no such day")]
+fn a_panic_of_a_generator_is_an_error_of_the_scenario() {
+    let registry = Registry::default().with_generator("auctions", |_, _| panic!("no such day"));
+    Simulation::load("auctions").with(registry).run(0);
+}
