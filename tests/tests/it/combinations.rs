@@ -130,3 +130,12 @@ fn look_ups_without_a_table_are_refused() {
     let problem = scenario("word-count", &settings).topology(&registry()).unwrap_err();
     assert_eq!(problem.message, "`known` looks up rows in a table, but the scenario has none");
 }
+
+#[test]
+fn fixed_batches_refuse_aligned_watermarks() {
+    let file = "aligned-watermarks.toml";
+    let settings = ["recovery=micro-batches", "micro-batches.spout=transactional"];
+    let scenario = Scenario::parse_with(&read(file).unwrap(), file, &settings).unwrap();
+    let problem = scenario.topology(&registry()).unwrap_err().to_string();
+    assert!(problem.contains("could wait for ever within a batch"), "{problem}");
+}
