@@ -55,9 +55,11 @@ fn first_of(report: &Report<'_>, rows: &SinkRows) -> String {
     out
 }
 
-/// Rows as a table with all their fields and whole values.
+/// Rows as a table with all their fields and whole values. No line begins with padding, so that
+/// scripts can cut it at blanks.
 pub fn table(fields: &[RowField], rows: &[PublishedRow], indent: usize, to: Terminal) -> String {
-    let columns: Vec<_> = fields.iter().map(|field| Column::of(field, rows, usize::MAX)).collect();
+    let column = |field| Column { align: Align::Left, ..Column::of(field, rows, usize::MAX) };
+    let columns: Vec<_> = fields.iter().map(column).collect();
     render(&columns, indent, to)
 }
 
