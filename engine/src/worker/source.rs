@@ -140,6 +140,10 @@ impl Source {
         self.inactive = !active;
     }
 
+    pub(crate) fn is_inactive(&self) -> bool {
+        self.inactive
+    }
+
     /// Whether records are under way.
     fn is_waiting(&self) -> bool {
         self.tracker.as_ref().is_some_and(|tracker| tracker.pending.under_way() > 0)

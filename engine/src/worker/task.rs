@@ -238,7 +238,9 @@ impl Task {
         let Body { id, role: Role::Source(source), outbox, .. } = &mut self.body else {
             return Ok(());
         };
-        if !env.reserve(Site::Fetch, *id, records.size()) {
+        // A queue answers a fetch when it has a message, which may be long after a deactivation.
+        let is_unwanted = source.is_inactive() && env.cluster.medium.is_queue();
+        if is_unwanted || !env.reserve(Site::Fetch, *id, records.size()) {
             // As if they had never come.
             source.forget_fetch();
             if env.cluster.medium.is_queue() {
