@@ -210,6 +210,15 @@ impl Run {
         // A file can be read when its last record has arrived.
         let in_files = matches!(medium, Medium::LocalFiles | Medium::StoredFiles);
         let together = if in_files { RECORDS_PER_FILE } else { 1 };
+        // Without a broker, records arrive by the clock of the reader's machine, which may be slow.
+        let slow =
+            if in_files || medium == Medium::Spout { self.setup.scenario.clock.drift.0 } else { 0 };
+        let arrived =
+            Instant::ZERO + now.since(Instant::ZERO).scale(1_000_000 - u64::from(slow), 1_000_000);
+        let of_input = match medium {
+            Medium::StoredFiles => of_brokers.max(calm_of(Role::Store)),
+            _ => of_brokers,
+        };
         let mut all = Vec::new();
         for node in self.places.each(Role::Worker) {
             let Some(Node::Worker(worker)) = world.process(node) else { continue };
@@ -224,14 +233,16 @@ impl Run {
                 let mut ends = brokers.iter().chain([&node]);
                 let is_far = |end: &NodeId| world.is_busy(end.machine, Device::Network);
                 if reads
-                    && (is_hidden || metrics.lag_of(task, now, together) == 0 || ends.any(is_far))
+                    && (is_hidden
+                        || metrics.lag_of(task, arrived, together) == 0
+                        || ends.any(is_far))
                 {
                     continue;
                 }
-                // A source may wait for the answer of a broker that died silently, and any task for
-                // its start by a coordinator that is cut off.
+                // A source may wait for the answer of a broker or store that is silent, and any
+                // task for its start by a coordinator that is cut off.
                 let start = (!worker.is_running()).then_some(of_coordinators);
-                let calm_since = match reads.then_some(of_brokers).max(start) {
+                let calm_since = match reads.then_some(of_input).max(start) {
                     Some(awaited) => calm(&node).max(awaited) + patience.max(keepalive),
                     None => calm(&node),
                 };
