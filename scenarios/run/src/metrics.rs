@@ -436,7 +436,10 @@ impl Metrics {
         let partitions = (0..).map(Partition).zip(logs).zip(&self.position[places]);
         let mine = partitions.filter(|((of, _), _)| component.reader_of(*of) == Some(index));
         let lags = mine.map(|((_, (log, known)), next)| {
-            let end = log.end_after(*known, now);
+            // By a slow clock, `now` can be before records that are known to have arrived.
+            let last = log.records()[..*known as usize].last();
+            let is_earlier = last.is_some_and(|last| last.arrival > now);
+            let end = log.end_after(if is_earlier { 0 } else { *known }, now);
             let readable = if end == log.len() { end } else { end - end % together };
             readable.saturating_sub(*next)
         });
