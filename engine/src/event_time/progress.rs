@@ -47,7 +47,7 @@ pub struct PartitionTime {
 pub struct AlignedPartition {
     /// The record that is read next.
     pub next: Root,
-    /// Its own watermark.
+    /// The watermark of the partition.
     pub watermark: i64,
     /// How far it may be ahead of the slowest partition.
     pub drift: Span,

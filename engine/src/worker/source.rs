@@ -322,7 +322,7 @@ impl Source {
         }
     }
 
-    /// Its partitions whose watermarks are aligned.
+    /// The partitions with aligned watermarks.
     pub(crate) fn aligned_partitions(&self) -> impl Iterator<Item = AlignedPartition> {
         self.positions.iter().filter_map(|next| self.time.as_ref()?.aligned(*next))
     }

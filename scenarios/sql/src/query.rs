@@ -44,7 +44,7 @@ pub(crate) struct Nested {
     order: Vec<usize>,
     /// Whether it has at most one row for each row around.
     is_single: bool,
-    /// Its row for a row around that has nothing in common with any of its input. Only aggregates
+    /// The result for an outer row that matches no row of the input. Only aggregates
     /// without `GROUP BY` have one.
     empty: Option<EmptyGroup>,
 }

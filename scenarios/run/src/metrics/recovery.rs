@@ -14,7 +14,7 @@ mod tests;
 /// A fault that took effect.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ActiveFault {
-    /// Its number in the plan, from 1.
+    /// Number of the fault in the plan, from 1.
     pub(crate) number: usize,
     pub(crate) at: Instant,
     /// When it has healed.

@@ -24,7 +24,7 @@ const STEADY: Span = Span::secs(1);
 /// A fault that took effect on a process or its machine.
 #[derive(Clone, Debug)]
 pub(crate) struct Struck {
-    /// Its number in the plan, from 1.
+    /// Number of the fault in the plan, from 1.
     pub(crate) fault: usize,
     pub(crate) at: Instant,
     /// When it has healed.
@@ -41,7 +41,7 @@ pub(crate) struct Struck {
 pub(super) struct Offsets<'a> {
     /// The furthest that were ever reached.
     pub(super) furthest: &'a [u64],
-    /// Those of the newest generation.
+    /// Offsets of the newest generation.
     pub(super) position: &'a [u64],
 }
 

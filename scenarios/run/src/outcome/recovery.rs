@@ -80,7 +80,7 @@ pub enum RestartReason {
 }
 
 impl RestartReason {
-    /// Its name, for programs.
+    /// The name, for programs.
     pub const fn name(&self) -> &'static str {
         match self {
             RestartReason::Suspected(_, why) => suspicion_name(*why),
@@ -152,7 +152,7 @@ impl RecoveryFacts {
     pub fn length(&self) -> Span {
         self.phases().into_iter().fold(Span::ZERO, |sum, phase| sum + phase)
     }
-    /// Its recovery time.
+    /// The recovery time.
     pub fn time(&self) -> RecoveryTime {
         self.unknown.map_or_else(|| RecoveryTime::Known(self.length()), RecoveryTime::Unknown)
     }
@@ -183,7 +183,7 @@ pub enum RecoveryTime {
     NoFaults,
     /// The time; zero if the faults neither stopped the job nor delayed an output.
     Known(Span),
-    /// It cannot be measured.
+    /// The time cannot be measured.
     Unknown(UnknownRecovery),
 }
 
