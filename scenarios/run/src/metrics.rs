@@ -439,7 +439,7 @@ impl Metrics {
             // By a slow clock, `now` can be before records that are known to have arrived.
             let last = log.records()[..*known as usize].last();
             let is_earlier = last.is_some_and(|last| last.arrival > now);
-            let end = log.end_after(if is_earlier { 0 } else { *known }, now);
+            let end = if is_earlier { log.end_at(now) } else { log.end_after(*known, now) };
             let readable = if end == log.len() { end } else { end - end % together };
             readable.saturating_sub(*next)
         });
