@@ -132,9 +132,9 @@ fn look_ups_without_a_table_are_refused() {
 }
 
 #[test]
-fn fixed_batches_refuse_aligned_watermarks() {
+fn micro_batches_refuse_aligned_watermarks() {
     let file = "aligned-watermarks.toml";
-    let settings = ["recovery=micro-batches", "micro-batches.spout=transactional"];
+    let settings = ["recovery=micro-batches"];
     let scenario = Scenario::parse_with(&read(file).unwrap(), file, &settings).unwrap();
     let problem = scenario.topology(&registry()).unwrap_err().to_string();
     assert!(problem.contains("could wait for ever within a batch"), "{problem}");

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::topology::{ComponentKind, Grouping, Input, Topology};
-use stormglass_engine::recovery::micro_batches::spouts::SpoutKind;
 use stormglass_sim::settings::{Mistake, SettingsValue};
 use stormglass_sql::SqlPlan;
 
@@ -318,22 +317,18 @@ fn trees(scenario: &Scenario, topology: &Topology) -> Result<(), Wrong> {
     Ok(())
 }
 
-/// A batch with fixed ends cannot complete while one of its partitions waits for another one that
-/// has reached its end. Trident, which has such batches, has no alignment of watermarks.
+/// A batch cannot complete while one of its partitions waits for another one that has reached the
+/// end of the batch. Trident has no alignment of watermarks either.
 fn alignment(scenario: &Scenario, topology: &Topology) -> Result<(), Wrong> {
-    let has_fixed_batches = scenario.recovery == RecoveryMechanism::MicroBatches
-        && scenario.micro_batches.spout == SpoutKind::Transactional;
-    let mut spouts = topology.components().iter().filter(|_| has_fixed_batches);
+    let in_batches = scenario.recovery == RecoveryMechanism::MicroBatches;
+    let mut spouts = topology.components().iter().filter(|_| in_batches);
     match spouts.find(|of| of.timing.source.is_some_and(|(.., time)| time.drift.is_some())) {
         None => Ok(()),
         Some(spout) => {
-            let message = format!(
-                "`{}` aligns its watermarks, so it could wait for ever within a batch of a \
-                 transactional spout",
-                spout.name
-            );
-            let help = "set micro-batches.spout = \"opaque\", or remove `.aligned_within(..)`";
-            wrong("micro-batches.spout", message, help)
+            let name = &spout.name;
+            let message =
+                format!("`{name}` aligns its watermarks, so it could wait for ever within a batch");
+            wrong("recovery", message, "choose another one, or remove `.aligned_within(..)`")
         }
     }
 }
