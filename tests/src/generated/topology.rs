@@ -64,13 +64,13 @@ enum Inputs {
     Broadcast,
 }
 
-/// Its outputs depend on each tuple alone.
+/// Outputs depend on each tuple alone.
 const PURE: u8 = 1 | ORDER_FREE;
-/// Its outputs do not depend on the order of tuples.
+/// Outputs do not depend on the order of tuples.
 const ORDER_FREE: u8 = 2;
-/// It emits other fields than [`FIELDS`].
+/// The bolt emits other fields than [`FIELDS`].
 const WIDE: u8 = 4;
-/// It has the stream [`LATE`].
+/// The bolt has the stream [`LATE`].
 const HAS_LATE: u8 = 8;
 const WINDOW: u8 = WIDE | HAS_LATE;
 

@@ -14,7 +14,7 @@ use stormglass_sql::SqlPlan;
 
 use crate::{Outcome, entries, ordered, root};
 
-/// What we do otherwise, and how to recognise it in a query. A rule explains only a result that is
+/// Our own rules, and how to recognise each in a query. A rule explains only a result that is
 /// that of the case's other system.
 const RULES: [(&str, &str); 2] = [
     ("RANK()", "rows of one time have the rank of the first of them, as the standard says"),
