@@ -122,22 +122,35 @@ pub(crate) struct Met {
     /// a timer emits it for another record.
     tuple: u64,
     pub(crate) watermark: i64,
+    /// The watermark that the bolt had reached before a restart reset its event time.
+    lost_watermark: i64,
     pub(crate) root: Root,
 }
 
 impl Met {
-    pub(crate) fn new(root: Root, (input, values): (u16, &[Value]), watermark: i64) -> Met {
-        Met { tuple: Met::tuple(input, values), watermark, root }
+    pub(crate) fn new(
+        root: Root,
+        (input, values): (u16, &[Value]),
+        watermark: i64,
+        lost_watermark: i64,
+    ) -> Met {
+        Met { tuple: Met::tuple(input, values), watermark, lost_watermark, root }
     }
 
     fn tuple(input: u16, values: &[Value]) -> u64 {
         fingerprint(values).wrapping_add(input.into())
     }
 
-    /// The watermark of a tuple, of which `seen` equal ones have come before. `all` is sorted.
-    fn watermark_of(all: &[Met], tuple: u64, seen: usize) -> i64 {
+    /// The entry of a tuple, of which `seen` equal ones have come before. `all` is sorted.
+    fn find(all: &[Met], tuple: u64, seen: usize) -> Option<&Met> {
         let met = all.get(all.partition_point(|met| met.tuple < tuple) + seen);
-        met.filter(|met| met.tuple == tuple).map_or(BEGINNING, |met| met.watermark)
+        met.filter(|met| met.tuple == tuple)
+    }
+
+    /// Whether a tuple with this event time was on time only because a restart reset the watermark.
+    /// The timers that had fired by then may have removed state that it needs.
+    fn was_late_before_restart(&self, time: i64) -> bool {
+        self.watermark < self.lost_watermark && time <= self.lost_watermark
     }
 }
 
@@ -164,6 +177,8 @@ pub(crate) struct Pass {
     sought: Option<(usize, u64, Vec<Value>)>,
     /// Somebody asked for time or chance: there is no order-free result.
     asked: bool,
+    /// A tuple would have been late, had a restart not reset the watermark.
+    missed_late_tuple: bool,
     /// The first error of user code. Nothing is executed any more.
     failed: Option<Failure>,
     /// Those of the run, ascending, if event time decides the order.
@@ -243,6 +258,7 @@ impl Pass {
             results: vec![Results::default(); components.len()],
             sought: None,
             asked: false,
+            missed_late_tuple: false,
             failed: None,
             watermarks: None,
         }
@@ -268,6 +284,7 @@ impl Pass {
     fn has_result(&self) -> Result<(), Skipped> {
         match &self.failed {
             _ if self.asked => Err(Skipped::UsesClock),
+            _ if self.missed_late_tuple => Err(Skipped::EventTimeLost),
             Some((.., error)) => Err(Skipped::FailsInOtherOrder { error: error.into() }),
             None => Ok(()),
         }
@@ -399,6 +416,7 @@ impl Pass {
             inboxes,
             arena: &mut arena,
             asked,
+            missed_late_tuple: &mut self.missed_late_tuple,
             root: first,
             time: BEGINNING,
             watermark: BEGINNING,
@@ -463,6 +481,7 @@ struct BlockReplay<'a> {
     inboxes: &'a mut [Vec<Waiting>],
     arena: &'a mut Vec<Value>,
     asked: &'a mut bool,
+    missed_late_tuple: &'a mut bool,
     /// The record at the root of what is executed, the event time of what is emitted, and the
     /// watermark.
     root: Root,
@@ -521,7 +540,9 @@ impl BlockReplay<'_> {
                 let values = &emitted[feed.from][at as usize..][..usize::from(arity)];
                 let tuple = Met::tuple(input, values);
                 let seen = seen.entry(tuple).or_default();
-                let known = Met::watermark_of(met, tuple, *seen);
+                let met = Met::find(met, tuple, *seen);
+                *self.missed_late_tuple |= met.is_some_and(|met| met.was_late_before_restart(time));
+                let known = met.map_or(BEGINNING, |met| met.watermark);
                 *seen += 1;
                 (self.time, self.watermark) = (time, known.max(time.saturating_sub(1)));
             }

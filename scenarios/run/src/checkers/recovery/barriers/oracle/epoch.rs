@@ -394,12 +394,16 @@ impl EpochReplay<'_> {
                             self.advance(entry, sent.values(arena), table, own, out, bolt)?;
                         }
                     } else {
-                        if let Some(met) = met.as_mut().filter(|_| out.watermark > BEGINNING) {
+                        let lost = table.as_ref().map_or(BEGINNING, |table| table.passed);
+                        if let Some(met) =
+                            met.as_mut().filter(|_| out.watermark.max(lost) > BEGINNING)
+                        {
                             met.extend(inputs.clone().map(|(entry, sent)| {
                                 Met::new(
                                     entry.root,
                                     (sent.input, sent.values(arena)),
                                     out.watermark,
+                                    lost,
                                 )
                             }));
                         }
