@@ -19,6 +19,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Instant as Clock;
 
+use clock::cpu;
 use raft_host::{Load, leader, settings, world};
 use stormglass_engine::planted::Switches;
 use stormglass_engine::raft::{
@@ -28,8 +29,6 @@ use stormglass_sim::net::NetworkSpec;
 use stormglass_sim::time::{Instant, Span};
 
 mod clock;
-
-use clock::cpu;
 
 /// Measurements of which the best is taken.
 const TIMES: u32 = 5;

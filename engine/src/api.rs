@@ -1,29 +1,19 @@
-//! What users write: spouts, bolts and sinks, the topology that connects them, their state, and the
-//! values that flow between them.
+//! The API for jobs: spouts, bolts and sinks, their topology, their state and their values.
 //!
-//! In reading order: [`value`] and [`tuple`](mod@tuple), what flows; [`component`], spouts and
-//! bolts; [`state`], what a bolt keeps; [`time`], event time and timers, and on top of them
-//! [`window`], [`join`] and [`pattern`]; [`bolts`], ready-made ones without event time;
-//! [`changes`], tables as streams; [`event_sourcing`], state that follows from events; [`foreign`],
-//! the state of other components; [`topology`], how components are connected; [`java`], the hashes
-//! by which Storm and Flink choose tasks.
+//! In reading order: [`value`] and [`tuple`](mod@tuple); [`stream`] and [`component`] for spouts and
+//! bolts; [`state`], declared in a [`cell`] and split into [`key_groups`]; [`time`] for event time and
+//! timers; [`foreign`] for the state of other components; [`builder`] and [`topology`]; [`harness`] for
+//! unit tests. Windows, joins and patterns are in [`operators`](crate::operators).
 
-pub mod bolts;
 pub mod builder;
 pub mod cell;
-pub mod changes;
 pub mod component;
-pub mod event_sourcing;
 pub mod foreign;
 pub mod harness;
-pub mod java;
-pub mod join;
-pub mod keys;
-pub mod pattern;
+pub mod key_groups;
 pub mod state;
 pub mod stream;
 pub mod time;
 pub mod topology;
 pub mod tuple;
 pub mod value;
-pub mod window;

@@ -1,7 +1,6 @@
-//! Clients of a running cluster: [`operator`] asks the coordinators for something, [`query`] reads
-//! the state of a key at its owner, [`file_writer`] appends the input to files.
+//! Clients of a running cluster: [`operator`] sends requests to the coordinators, and [`query`] reads
+//! the state of a key at its owner.
 
-pub(crate) mod asking;
-pub mod file_writer;
 pub mod operator;
+pub(crate) mod pending_request;
 pub mod query;

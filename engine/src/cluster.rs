@@ -10,21 +10,21 @@ use stormglass_sim::time::Span;
 use stormglass_sim::units::{Rate, Size};
 
 use crate::api::topology::{Delivery, Topology};
+use crate::connectors::cassandra::model::quorum::Consistency;
+use crate::connectors::cassandra::model::settings::TableSettings;
 use crate::coordinator::detector::Detector;
 use crate::coordinator::interval::Adaptive;
 use crate::coordinator::rebalance;
 use crate::coordinator::restart::RestartStrategy;
 use crate::coordinator::schedule::Scheduler;
+use crate::micro_batches::batch_table::TableKind;
+use crate::micro_batches::spouts::SpoutKind;
 use crate::model::checkpoint::{Barriers, Origin};
 use crate::model::files::Replicas;
 use crate::model::ids::TaskId;
 use crate::model::input_files::InputMedium;
 use crate::raft;
-use crate::recovery::micro_batches::spouts::SpoutKind;
-use crate::recovery::micro_batches::table::TableKind;
 use crate::state::backend::Backend;
-use crate::table::quorum::Consistency;
-use crate::table::settings::TableSettings;
 use crate::wire::settings::WireSettings;
 
 /// A cluster's members and settings. Immutable; shared by all processes.

@@ -1,7 +1,7 @@
 //! The coordinator: the cluster's master (Storm's Nimbus, Flink's JobManager), one of several.
 //!
 //! Every coordinator keeps a [`metadata_replica`] of the [`metadata`]. The one that leads has
-//! `duties`: it hears workers and supervisors, suspects, decides (pure functions in [`decide`] and
+//! `leader`: it hears workers and supervisors, suspects, decides (pure functions in [`decide`] and
 //! [`schedule`]), and changes the metadata by proposals alone. A new generation goes through three
 //! stages: *fencing* (every service refuses older generations), *deploying* (workers restore their
 //! tasks), *running*. If there is a [`restart`] strategy, one that fails is counted, and its tasks
@@ -19,8 +19,8 @@ use alloc::sync::Arc;
 use stormglass_sim::node::{Event, NodeId};
 
 use crate::cluster::Cluster;
-use crate::coordinator::duties::Duties;
 use crate::coordinator::env::{Env, Job, Ledger};
+use crate::coordinator::leader::Duties;
 use crate::coordinator::metadata::{Applied, Metadata};
 use crate::coordinator::metadata_replica::ReplicaOutput;
 use crate::coordinator::reads::{Reads, Wanted};
@@ -29,6 +29,7 @@ use crate::model::checkpoint::{CheckpointKind, Completed};
 use crate::model::codec::Decode;
 use crate::model::command::{Asker, Command, Request, TransactionProgress};
 use crate::model::ids::TaskId;
+use crate::model::state_transaction::{TransactionPhase, TxState};
 use crate::names::Probe;
 use crate::observation::acking::Acking;
 use crate::observation::{Call, Observation};
@@ -36,22 +37,21 @@ use crate::planted::{PlantedBug, RareEvent, Switches};
 use crate::protocol::Cx;
 use crate::raft::types::Refusal;
 use crate::raft::{self, Body, Entry, RaftSnapshot};
-use crate::recovery::stateful_bolts::transaction::{TransactionPhase, TxState};
 
+mod checkpoint_files;
 pub mod decide;
 pub mod detector;
-mod duties;
 pub(crate) mod env;
 pub mod file_copies;
-mod files;
 pub mod interval;
+mod leader;
 pub mod metadata;
 pub mod metadata_replica;
 mod reads;
 pub mod rebalance;
 pub mod restart;
 pub mod schedule;
-mod staffing;
+mod workers;
 
 /// The coordinator process.
 #[derive(Clone, Debug)]

@@ -1,7 +1,7 @@
 //! Routing: which tasks get an emitted tuple.
 //!
 //! Rules after Storm's `GrouperFactory` (SEMANTICS 1.1) and Flink's partitioners; keyed tasks by
-//! [key group](crate::api::keys::KeyGroups), after Flink: `task = group * tasks / max_parallelism`.
+//! [key group](crate::api::key_groups::KeyGroups), after Flink: `task = group * tasks / max_parallelism`.
 //!
 //! `ring` has the slots of a load-aware shuffle, `choice` the rules of a partial key, of ranges and
 //! of users.
@@ -9,15 +9,14 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::api::java;
-use crate::api::keys::KeyGroups;
+use crate::api::key_groups::KeyGroups;
 use crate::api::topology::{Component, Grouping, Input, Topology};
 use crate::api::value::Value;
+use crate::grouping::load_aware::Ring;
 use crate::model::ids::{Child, Generation, StreamId, TaskId};
 
 mod choice;
 
-use crate::grouping::load_aware::Ring;
 use choice::{Custom, PartialKey, Ranges};
 
 /// The task, counted from 0, that owns a key group.
@@ -268,6 +267,7 @@ pub fn shuffle_order(
     choices
 }
 
+pub mod java;
 pub(crate) mod load_aware;
 #[cfg(test)]
 mod tests;

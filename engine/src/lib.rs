@@ -10,56 +10,51 @@
 //!   a commit) carries its generation, and its attempt where a task is meant.
 //! * **Decisions are pure.** What the coordinator decides is a function of facts, with table tests
 //!   of its own; what it must not forget changes by replicated commands alone.
-//! * **One story.** Processes tell what they do as [`Observation`](observation::Observation)s; they
-//!   do not know who listens.
+//! * **Observations are the only output for checkers.** Processes report what they do as
+//!   [`Observation`](observation::Observation)s, and do not know who receives them.
 //!
-//! **Invariant:** it does not know that it is being tested. Of the simulated world it imports the
-//! vocabulary of nodes, time, hash, payload, units and settings, and small sorted collections; a
-//! test holds it to that.
+//! **Invariant:** of the simulator the engine imports only the interface of processes, time,
+//! hashes, payloads, units, settings and small collections. A test checks that.
 //!
 //! # Modules
 //!
-//! * [`api`]: what users write. [`grouping`]: which task gets a tuple.
-//! * [`worker`] runs tasks; [`supervisor`] restarts workers; [`coordinator`] assigns tasks, detects
-//!   failures and takes checkpoints; [`raft`] replicates what coordinators must not forget.
-//! * [`services`]: broker, store, receiver. [`clients`]: operators and queries. [`topic`]: the log
-//!   of a broker, with producers, transactions and consumer groups. [`queue`]: its
-//!   counterpart for single messages. [`table`]: rows that any replica accepts. [`database`]:
-//!   tables with transactions, and the stream of their changes. [`thrift`]: bytes that
-//!   programs in other languages understand. [`wire`]: messages between workers in them.
-//! * [`recovery`]: the mechanisms that make failures harmless, a folder each.
-//! * [`state`] by key group, its snapshots and backends. [`event_time`]: watermarks.
-//! * [`model`]: values that cross processes. [`message`]: what processes say to each other.
-//!   [`observation`]: what they report. [`names`]: rare situations. [`planted`]: bugs on purpose.
-//! * [`cluster`]: members and settings. [`protocol`]: what processes share and may do. [`node`]:
-//!   any process.
+//! * For jobs: [`api`], the built-in [`operators`], and [`grouping`], which routes tuples.
+//! * Processes: [`coordinator`] with [`raft`], [`supervisor`], [`worker`], [`checkpoint_store`] and
+//!   [`clients`]. [`node`] is any of them, and [`services`] has their building blocks.
+//! * Inside a worker: `task` runs a component, with its [`state`] and its [`event_time`].
+//! * Fault tolerance: the [`recovery`] mechanisms, Storm's [`acker`], and Trident's
+//!   [`micro_batches`].
+//! * External systems: [`connectors`].
+//! * Shared by all: [`cluster`] (members and settings), [`protocol`], [`model`], [`message`], the
+//!   [`wire`] format, [`observation`], the [`names`] of probes, and [`planted`] bugs.
 #![no_std]
 extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
+pub mod acker;
 pub mod api;
+pub mod checkpoint_store;
 pub mod clients;
 pub mod cluster;
+pub mod connectors;
 pub mod coordinator;
-pub mod database;
 pub mod event_time;
 pub mod grouping;
 pub mod message;
+pub mod micro_batches;
 pub mod model;
 pub mod names;
 pub mod node;
 pub mod observation;
+pub mod operators;
 pub mod planted;
 pub mod protocol;
-pub mod queue;
 pub mod raft;
 pub mod recovery;
 pub mod services;
 pub mod state;
 pub mod supervisor;
-pub mod table;
-pub mod thrift;
-pub mod topic;
+pub(crate) mod task;
 pub mod wire;
 pub mod worker;

@@ -13,7 +13,9 @@ use stormglass_sim::time::{Instant, Span};
 
 use crate::api::tuple::Batch;
 use crate::api::value::Value;
+use crate::checkpoint_store::pipeline::{Copy, Put};
 use crate::clients::query::Query;
+use crate::connectors::receiver::log::Output;
 use crate::model::assignment::{Assignment, Load};
 use crate::model::checkpoint::{Barrier, CheckpointKind, Completed};
 use crate::model::codec::{Decode, Encode};
@@ -21,12 +23,10 @@ use crate::model::command::{Answer, Command};
 use crate::model::files::{Discard, FileId, Part, Replicas, TransactionId};
 use crate::model::ids::{Attempt, CheckpointId, ComponentId, Generation, TaskId};
 use crate::model::permit::CommitPermit;
+use crate::model::state_transaction::TxState;
 use crate::model::sums::BatchUpdate;
 use crate::observation::{AbortReason, Call};
 use crate::raft::{self, ReplicaId, Term};
-use crate::recovery::stateful_bolts::transaction::TxState;
-use crate::services::pipeline::{Copy, Put};
-use crate::services::receiver::log::Output;
 
 pub mod acking;
 pub mod console;
@@ -39,12 +39,11 @@ pub mod table;
 pub mod topics;
 pub(crate) mod transport;
 
-pub use get::{Get, GetDone};
-
 use acking::{Acks, CheckpointTuple, Emission, Offsets};
 use console::Console;
 use fetch::{Fetch, Records, Replicated};
 use files::{FileAnswer, FileBlocks, FileRequest};
+pub use get::{Get, GetDone};
 use lookup::{Looked, Lookup};
 use queue::Settlement;
 use table::{LookUpAnswer, TableCall, TableReply};

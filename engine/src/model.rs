@@ -1,7 +1,9 @@
-//! Values that several processes know: [`ids`], the numbers that name things; [`log`](mod@log), the
-//! input; [`checkpoint`], [`files`] and [`permit`], what a checkpoint consists of; [`assignment`]
-//! of tasks and [`command`]s that change the metadata; [`sums`], to which batches add; [`codec`]
-//! and [`frame`], how all this becomes bytes.
+//! Values that several processes share.
+//!
+//! [`ids`] name things. [`log`](mod@log) and [`input_files`] are the input. A [`checkpoint`] consists of
+//! [`files`] and grants a [`permit`] to commit; stateful bolts have a [`state_transaction`] instead.
+//! A [`command`] changes the metadata, for example the [`assignment`] of tasks. Micro-batches add to
+//! [`sums`]. [`codec`] and [`frame`] turn all of these into bytes.
 
 pub mod assignment;
 pub mod checkpoint;
@@ -13,4 +15,5 @@ pub mod ids;
 pub mod input_files;
 pub mod log;
 pub mod permit;
+pub mod state_transaction;
 pub mod sums;

@@ -4,18 +4,18 @@ use alloc::boxed::Box;
 
 use stormglass_sim::node::{Event, Lane, Process};
 
-use crate::clients::file_writer::FileWriter;
+use crate::checkpoint_store::Store;
 use crate::clients::operator::Client;
 use crate::clients::query::QueryClient;
+use crate::connectors::cassandra::node::TableNode;
+use crate::connectors::hdfs::name_node::NameNode;
+use crate::connectors::hdfs::writer::FileWriter;
+use crate::connectors::kafka::broker::Broker;
+use crate::connectors::rabbitmq::broker::QueueBroker;
+use crate::connectors::receiver::Receiver;
 use crate::coordinator::Coordinator;
 use crate::message::Message;
 use crate::protocol::{ClusterProtocol, Cx, WorkerOf};
-use crate::services::broker::Broker;
-use crate::services::name_node::NameNode;
-use crate::services::queue_broker::QueueBroker;
-use crate::services::receiver::Receiver;
-use crate::services::store::Store;
-use crate::services::table_node::TableNode;
 use crate::supervisor::Supervisor;
 use crate::worker::Worker;
 

@@ -3,6 +3,8 @@
 //! Checkers, plots, timelines and exports read these and nothing else. An observation carries the
 //! generation of whoever makes it: a zombie's observations are those of its old generation.
 
+use stormglass_derive::{Facts, Words};
+use stormglass_sim::hash::Mixer;
 use stormglass_sim::node::{self, NodeId};
 use stormglass_sim::time::Span;
 
@@ -12,8 +14,6 @@ use crate::model::ids::{
     Attempt, CheckpointId, Child, Generation, KeyGroup, Partition, Root, TaskId,
 };
 use crate::raft::{Index, RaftPoint, Term};
-use stormglass_derive::{Facts, Words};
-use stormglass_sim::hash::Mixer;
 
 pub mod acking;
 pub mod detail;

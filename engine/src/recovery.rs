@@ -1,30 +1,29 @@
 //! Recovery mechanisms: how a job continues after a failure without losing or repeating effects.
 //!
-//! Each mechanism is a folder with a coordinator half and a task half behind the two traits of
-//! `interface`. The settings of a cluster choose one. To add one: a folder here, its settings in
-//! [`Recovery`], and a line in each of the two functions below.
+//! Each mechanism has a coordinator half and a task half behind the two traits of `interface`. To add
+//! one, add a module here, its settings to [`Recovery`], and a line to each of the two functions below.
 //!
-//! * [`barriers`]: consistent snapshots after Chandy and Lamport, as in Flink, or in micro-batches,
-//!   as in Trident and Spark. Exactly once. [`micro_batches`] has Trident's rules for sinks that
-//!   add up what a batch has.
-//! * [`stateful_bolts`]: acking, and Storm's commit of state in three phases. At least once.
-//! * [`acking_alone`]: acking without a commit. At least once, and state is lost with its worker.
-//!   Or without acking: at most once. Or with state that is rebuilt from the last records.
-//! * [`changelog`]: topics between tasks, as in Kafka Streams. Exactly once, task by task. Or with
-//!   several copies of each task at work, as in VoltDB.
+//! * [`barriers`]: consistent snapshots after Chandy and Lamport, as in Flink. Exactly once. It also
+//!   commits [micro-batches](crate::micro_batches), as in Trident and Spark.
+//! * `acking`: sources read a record again until the [acker](crate::acker) has seen its whole tree. At
+//!   least once. The same task half serves at-most-once jobs and state that is rebuilt by replay.
+//! * [`stateful_bolts`]: Storm's commit of state in three phases, on top of acking. At least once.
+//! * `changelog`: topics between tasks, as in Kafka Streams. Exactly once, task by task. With several
+//!   active copies of each task it is the replication of VoltDB.
+//! * `no_commits`: the coordinator half of the mechanisms that need none.
 
 use alloc::boxed::Box;
 
 use stormglass_sim::time::Instant;
 
 use crate::cluster::{Cluster, Recovery};
-use crate::worker::body::Body;
+use crate::task::runtime::Body;
 
-mod acking_alone;
+pub(crate) mod acking;
 pub mod barriers;
 pub(crate) mod changelog;
 pub(crate) mod interface;
-pub mod micro_batches;
+mod no_commits;
 pub mod stateful_bolts;
 
 pub(crate) use interface::{Coordination, Participation};
@@ -42,7 +41,7 @@ pub(crate) fn coordination(cluster: &Cluster, now: Instant) -> Box<dyn Coordinat
         | Recovery::Unfollowed(_)
         | Recovery::Replay(..)
         | Recovery::Changelog(_)
-        | Recovery::ActiveReplication(_) => Box::new(acking_alone::NoCommits),
+        | Recovery::ActiveReplication(_) => Box::new(no_commits::NoCommits),
     }
 }
 
@@ -55,7 +54,7 @@ pub(crate) fn participation(cluster: &Cluster, body: &Body) -> Box<dyn Participa
         Recovery::StatefulBolts(_)
         | Recovery::Acking(_)
         | Recovery::Unfollowed(_)
-        | Recovery::Replay(..) => Box::new(stateful_bolts::task::Commits::new(cluster, body)),
+        | Recovery::Replay(..) => Box::new(acking::Commits::new(cluster, body)),
         Recovery::Changelog(_) | Recovery::ActiveReplication(_) => {
             Box::new(changelog::Transactions::default())
         }

@@ -23,27 +23,27 @@ use stormglass_sim::payload::Payload;
 use stormglass_sim::units::Size;
 
 use crate::api::cell::Cell;
-use crate::api::java;
-use crate::api::keys::KeyGroups;
+use crate::api::key_groups::KeyGroups;
 use crate::api::value::Value;
+use crate::grouping::java;
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::KeyGroup;
 
 pub mod backend;
 pub(crate) mod changelog;
 pub mod delta;
+mod keyed_table;
 pub mod operator;
 pub mod rows;
 pub mod schema;
 pub mod snapshot;
-mod table;
 #[cfg(test)]
 mod tests;
 mod timers;
 
 use delta::Keys;
+use keyed_table::Table;
 use schema::Mapping;
-use table::Table;
 use timers::Timers;
 
 /// A key: the values of the grouping fields.

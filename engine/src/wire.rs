@@ -13,3 +13,4 @@ pub mod message;
 pub mod settings;
 #[cfg(test)]
 mod tests;
+pub mod thrift;

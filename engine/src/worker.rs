@@ -4,7 +4,6 @@
 //! one generation at a time. When it is refused as stale it asks the coordinator; if it has no part
 //! in the current generation it ends itself, and the supervisor starts it afresh.
 
-use crate::worker::sink::Sink;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -13,6 +12,8 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
 use crate::cluster::{Cluster, ReplacementSettings};
+use crate::connectors::cassandra::client;
+use crate::connectors::cassandra::client::TableClient;
 use crate::coordinator::rebalance::Tally;
 use crate::coordinator::schedule::Scheduler;
 use crate::event_time::progress::{AlignedPartition, PartitionTime};
@@ -23,39 +24,22 @@ use crate::observation::Observation;
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 use crate::raft::Term;
-use crate::recovery::stateful_bolts;
-use crate::worker::body::Role;
+use crate::recovery::acking;
+use crate::task::links::{Env, Failed, Link, Links, Place};
+use crate::task::runtime::Role;
+use crate::task::sink::Sink;
+use crate::task::store_client::Stores;
+use crate::task::timer_tokens::{Service, Token};
+use crate::task::{foreign_state, meter, timer_tokens};
 
-mod ahead;
-pub(crate) mod body;
-mod bolt;
-mod control;
-mod emitter;
-mod files;
+mod coordinator_link;
 mod frames;
-mod held;
-pub(crate) mod inputs;
-pub(crate) mod links;
-mod meter;
-pub(crate) mod outbox;
-pub(crate) mod parts;
 mod queries;
-mod reads;
-pub(crate) mod restore;
-mod sink;
-mod source;
-pub(crate) mod states;
-pub(crate) mod stores;
-pub(crate) mod table;
-mod task;
-pub(crate) mod timers;
+mod store_replies;
+mod task_driver;
 
-use crate::worker::timers::{Service, Token};
 use frames::Heard;
-use links::{Env, Failed, Link, Links, Place};
-use stores::Stores;
-use table::TableClient;
-use task::Task;
+use task_driver::Task;
 
 const MAIN: Lane = Lane(0);
 /// How long to wait before connecting again.
@@ -203,11 +187,11 @@ impl Worker {
                 Message::Leader { term } => self.follow(from, term, cx),
                 Message::Query(query) => self.query(from, &query, cx),
                 Message::TableReply(reply) => self.with_tasks(cx, |_, env| {
-                    table::answered(&reply, env);
+                    client::answered(&reply, env);
                     Ok(())
                 }),
                 Message::Queried { number, generation, row } => {
-                    let task = reads::asked_by(number);
+                    let task = foreign_state::asked_by(number);
                     self.with_task(task, self.generation(), cx, |task, env| {
                         task.answered((number, generation), row, env);
                         Ok(())
@@ -234,7 +218,7 @@ impl Worker {
                 }
             }
             Event::Closed { conn, peer, .. } => self.closed(conn, peer, cx),
-            Event::Timer { token, .. } => self.timer(timers::unpack(token), cx),
+            Event::Timer { token, .. } => self.timer(timer_tokens::unpack(token), cx),
             _ => {}
         }
     }
@@ -243,7 +227,7 @@ impl Worker {
         let (node, incarnation) = (cx.me(), cx.incarnation());
         cx.observe(Observation::WorkerStarted { node, incarnation });
         self.seek(cx);
-        cx.set_timer(MAIN, self.cluster.control.heartbeat_interval, timers::HEARTBEAT);
+        cx.set_timer(MAIN, self.cluster.control.heartbeat_interval, timer_tokens::HEARTBEAT);
     }
 
     /// Whether this is the connection to the coordinator.
@@ -300,7 +284,7 @@ impl Worker {
         let receiver = publishes.then_some(Service::Receiver);
         match store.map(Service::Store).or(broker).or(receiver) {
             Some(service) => {
-                cx.set_timer(MAIN, RECONNECT, timers::reconnect(service, generation));
+                cx.set_timer(MAIN, RECONNECT, timer_tokens::reconnect(service, generation));
                 if let Service::Store(store) = service {
                     self.store_lost(store, cx);
                 }
@@ -319,7 +303,11 @@ impl Worker {
                 self.heartbeat(cx);
                 self.report_load(cx);
                 self.report_restore(cx);
-                cx.set_timer(MAIN, self.cluster.control.heartbeat_interval, timers::HEARTBEAT);
+                cx.set_timer(
+                    MAIN,
+                    self.cluster.control.heartbeat_interval,
+                    timer_tokens::HEARTBEAT,
+                );
             }
             Token::Restored => {
                 self.restoring -= 1;
@@ -345,7 +333,7 @@ impl Worker {
             Token::Reconnect(..) => {}
             Token::Table(generation) if generation == self.generation() => {
                 self.with_tasks(cx, |_, env| {
-                    table::repeat(env);
+                    client::repeat(env);
                     Ok(())
                 });
             }
@@ -705,7 +693,7 @@ fn tick(executor: TaskId, tasks: &mut [Task], env: &mut Env) -> Result<(), Faile
     let lane = env.lane(executor);
     let mine = |task: &Task, env: &Env| env.lane(task.body.id) == lane;
     let sources = tasks.iter().filter(|task| mine(task, env)).count();
-    let turns = stateful_bolts::task::turns(sources, env);
+    let turns = acking::turns(sources, env);
     let token = Token::Tick(executor, env.generation);
     for task in tasks.iter_mut() {
         for _ in 0..if mine(task, env) { turns } else { 0 } {
@@ -713,7 +701,7 @@ fn tick(executor: TaskId, tasks: &mut [Task], env: &mut Env) -> Result<(), Faile
         }
     }
     if let Some(acking) = env.cluster.recovery.acking() {
-        let token = timers::tick(executor, env.generation);
+        let token = timer_tokens::tick(executor, env.generation);
         env.cx.set_timer(lane, acking.message_timeout, token);
     }
     Ok(())

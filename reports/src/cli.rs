@@ -11,14 +11,13 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
+use stormglass_format::problem::Problem;
+use stormglass_format::units::Share;
 use stormglass_scenarios::campaign::Shard;
 use stormglass_scenarios::outcome::Verdict;
-use stormglass_scenarios::problem::Problem;
-use stormglass_scenarios::topologies::Registry;
-use stormglass_scenarios::units::Share;
 use stormglass_sim::time::Span;
+use stormglass_topologies::Registry;
 
-use crate::command;
 pub use crate::command::advise::AdviseArgs;
 pub use crate::command::bugs::BugsArgs;
 pub use crate::command::calibrate::CalibrateArgs;
@@ -30,8 +29,8 @@ pub use crate::command::pin::PinArgs;
 pub use crate::command::shrink::ShrinkArgs;
 pub use crate::command::sweep::SweepArgs;
 use crate::export::OutputArgs;
-use crate::page;
 use crate::stderr::{self, note};
+use crate::{command, page};
 
 #[cfg(test)]
 mod tests;
@@ -160,7 +159,7 @@ Each run ends in one of three verdicts:
 Ctrl-C ends a campaign with the results so far (exit code 130); a second one ends it at once.
 For long campaigns build with all optimisations: cargo run --profile campaign -- campaign ...
 
-ExitStatus codes: 0 all hold, 1 broken, 2 not judged or nothing ran, 64 usage, 70 internal error,
+Exit codes: 0 all hold, 1 broken, 2 not judged or nothing ran, 64 usage, 70 internal error,
 74 output could not be written";
 
 const COMPARE: &str = "\

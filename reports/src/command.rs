@@ -24,8 +24,8 @@ pub mod sweep;
 use std::path::Path;
 
 use stormglass_engine::planted::PlantedBug;
-use stormglass_scenarios::bugs as planted;
-use stormglass_scenarios::problem::Problem;
+use stormglass_format::problem::Problem;
+use stormglass_scenarios::studies::planted_bugs as planted;
 
 use crate::cli::Error;
 use crate::files;

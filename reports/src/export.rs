@@ -8,10 +8,10 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use stormglass_engine::observation::Observation;
+use stormglass_format::problem::Problem;
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_scenarios::places::Places;
-use stormglass_scenarios::problem::Problem;
-use stormglass_scenarios::rows::{RowRecording, SinkRows};
+use stormglass_scenarios::outcome::rows::{RowRecording, SinkRows};
+use stormglass_scenarios::run::placement::Places;
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::Instant;
 use stormglass_sim::watch::Stamp;

@@ -2,7 +2,7 @@
 //! every option. The command that replays it comes last, at the end of the page.
 
 use stormglass_scenarios::checkers::finding::{Finding, Violation};
-use stormglass_scenarios::shrink::{PlanSize, Shrinkage};
+use stormglass_scenarios::failure::shrink::{PlanSize, Shrinkage};
 
 use crate::page::{Style, labelled};
 use crate::rows;

@@ -9,12 +9,12 @@
 //! points as CSV); `page` (HTML).
 
 use serde::{Deserialize, Serialize};
-use stormglass_scenarios::problem::{Problem, suggest};
-use stormglass_scenarios::scenario::{CalibrationFacts, Scenario};
-use stormglass_scenarios::sweep::Swept;
-use stormglass_scenarios::sweep::facts::Measure;
-use stormglass_scenarios::sweep::grid::{Grid, GridAxis, GridPoint, Unit};
-use stormglass_scenarios::units::Text;
+use stormglass_format::problem::{Problem, suggest};
+use stormglass_format::scenario::{CalibrationFacts, Scenario};
+use stormglass_format::units::Text;
+use stormglass_scenarios::studies::sweep::Swept;
+use stormglass_scenarios::studies::sweep::facts::Measure;
+use stormglass_scenarios::studies::sweep::grid::{Grid, GridAxis, GridPoint, Unit};
 
 use crate::plot::Plot;
 use crate::words::plural;

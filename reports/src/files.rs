@@ -4,11 +4,11 @@ use std::borrow::Cow;
 use std::io::ErrorKind;
 use std::path::{Component, Path, PathBuf};
 
-use stormglass_scenarios::case::Case;
-use stormglass_scenarios::catalog;
+use stormglass_format::catalog;
+use stormglass_format::problem::Problem;
+use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_scenarios::problem::Problem;
-use stormglass_scenarios::scenario::Scenario;
 
 use crate::version;
 

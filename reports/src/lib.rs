@@ -44,8 +44,12 @@
 // `eprintln!` panics if the pipe is closed.
 #![deny(clippy::print_stderr)]
 
+// The other crates under their own names, so that a user needs one dependency.
 pub use stormglass_engine as engine;
+pub use stormglass_format as format;
 pub use stormglass_scenarios as scenarios;
+pub use stormglass_sim as sim;
+pub use stormglass_topologies as topologies;
 
 pub mod cli;
 pub mod command;

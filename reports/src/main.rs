@@ -2,8 +2,12 @@
 
 use std::process::ExitCode;
 
-use stormglass_allocator as _;
-use stormglass_scenarios::topologies::Registry;
+use stormglass_topologies::Registry;
+
+/// A run creates and drops many small values: the system allocator takes a tenth of its time.
+#[cfg(feature = "mimalloc")]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     stormglass::cli::main(&Registry::default())

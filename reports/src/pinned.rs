@@ -13,11 +13,12 @@
 
 use std::path::{Path, PathBuf};
 
-use stormglass_scenarios::case::Case;
-use stormglass_scenarios::places::Places;
-use stormglass_scenarios::problem::Problem;
-use stormglass_scenarios::regression::{self, Kept};
-use stormglass_scenarios::topologies::Registry;
+use stormglass_format::problem::Problem;
+use stormglass_scenarios::failure::case::Case;
+use stormglass_scenarios::failure::regression;
+use stormglass_scenarios::failure::regression::Kept;
+use stormglass_scenarios::run::placement::Places;
+use stormglass_topologies::Registry;
 
 use crate::files::{self, Files};
 use crate::text;

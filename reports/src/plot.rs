@@ -8,7 +8,7 @@
 //! by plotters); `canvas` (the list of shapes that plotters draws on); `font` (two
 //! weights of DejaVu Sans, as outlines); `vector` and `raster` (shapes as SVG and as PNG).
 
-use stormglass_scenarios::sweep::grid::Unit;
+use stormglass_scenarios::studies::sweep::grid::Unit;
 
 mod canvas;
 mod draw;

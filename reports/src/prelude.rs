@@ -53,18 +53,15 @@
 //! assert_eq!(registry.get("wide").unwrap().build().unwrap().tasks(), 3);
 //! ```
 //!
-//! What is rarer is in [`stormglass::engine`](crate::engine) and
-//! [`stormglass::scenarios`](crate::scenarios).
+//! What is rarer is in [`stormglass::engine`](stormglass_engine) and
+//! [`stormglass::scenarios`](stormglass_scenarios).
 
-pub use stormglass_engine::api::bolts::{Deduplicate, Enrich, RunningAggregate, Transform};
 pub use stormglass_engine::api::builder::TopologyBuilder;
 pub use stormglass_engine::api::cell::Ttl;
 pub use stormglass_engine::api::component::{
     Bolt, BoltContext, Collector, ComponentError, Outcome, Record, Spout, SpoutContext,
 };
 pub use stormglass_engine::api::harness::{BoltHarness, TopologyHarness};
-pub use stormglass_engine::api::join::{Join, JoinInput, JoinKind};
-pub use stormglass_engine::api::pattern::{Pattern, Skip};
 pub use stormglass_engine::api::state::{
     Aggregate, AggregatingState, BroadcastState, ListState, MapState, OperatorListState,
     ReducingState, ValueState,
@@ -74,15 +71,18 @@ pub use stormglass_engine::api::time::{Timer, WatermarkStrategy};
 pub use stormglass_engine::api::topology::{ReadRecord, WholeInput};
 pub use stormglass_engine::api::tuple::Tuple;
 pub use stormglass_engine::api::value::Value;
-pub use stormglass_engine::api::window::{
+pub use stormglass_engine::operators::basic::{Deduplicate, Enrich, RunningAggregate, Transform};
+pub use stormglass_engine::operators::join::{Join, JoinInput, JoinKind};
+pub use stormglass_engine::operators::pattern::{Pattern, Skip};
+pub use stormglass_engine::operators::window::{
     AVERAGE, COLLECT, COUNT, DISTINCT, Evictor, SUM, SessionGap, Window, WindowTrigger,
 };
 pub use stormglass_scenarios::outcome::CheckKind;
-pub use stormglass_scenarios::rows::PublishedRow;
-pub use stormglass_scenarios::topologies::Registry;
-pub use stormglass_scenarios::topologies::topic::TopicSpout;
-pub use stormglass_scenarios::topologies::words::Words;
+pub use stormglass_scenarios::outcome::rows::PublishedRow;
 pub use stormglass_sim::settings;
 pub use stormglass_sim::time::Span;
+pub use stormglass_topologies::Registry;
+pub use stormglass_topologies::topic::TopicSpout;
+pub use stormglass_topologies::words::Words;
 
 pub use crate::testing::{Rows, Simulation};

@@ -7,7 +7,7 @@
 //! faults = "!" where a fault takes effect, "," where it has none, "-" while it lasts
 //! ```
 
-use stormglass_scenarios::chronicle::{Bucket, Chronicle, TimeSeries};
+use stormglass_scenarios::outcome::recording::{Bucket, Chronicle, TimeSeries};
 use stormglass_sim::time::{Instant, Span};
 
 use crate::page::Style;

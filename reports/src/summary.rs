@@ -3,16 +3,16 @@
 
 use stormglass_engine::api::time::END;
 use stormglass_engine::api::topology::Topology;
+use stormglass_format::plan::PlannedOperation;
+use stormglass_format::scenario::{Guarantee, Scenario};
 use stormglass_scenarios::checkers::finding::Invariant;
+use stormglass_scenarios::failure::shrink::Shrinkage;
 use stormglass_scenarios::outcome::{
     Cause, CheckKind, ComponentFacts, DEAD_LETTERS, DuplicateFacts, ErrorFacts, FaultOutcome,
     LateRecord, Quantiles, ReopenedWindow, RunOutcome, SATURATED, Skipped, Unjudged, Verdict,
     abort_name,
 };
-use stormglass_scenarios::places::Places;
-use stormglass_scenarios::plan::PlannedOperation;
-use stormglass_scenarios::scenario::{Guarantee, Scenario};
-use stormglass_scenarios::shrink::Shrinkage;
+use stormglass_scenarios::run::placement::Places;
 use stormglass_sim::time::Span;
 
 use crate::page::{Align, Style, Table, Terminal, labelled, wrap};

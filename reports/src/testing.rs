@@ -27,14 +27,14 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use stormglass_scenarios::bugs;
-use stormglass_scenarios::case::Case;
+use stormglass_format::problem::Problem;
+use stormglass_format::scenario::{Guarantee, Scenario};
+use stormglass_scenarios::failure::case::Case;
+use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::outcome::{RunOutcome, Verdict};
-use stormglass_scenarios::problem::Problem;
-use stormglass_scenarios::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::{Guarantee, Scenario};
-use stormglass_scenarios::topologies::Registry;
+use stormglass_scenarios::studies::planted_bugs;
+use stormglass_topologies::Registry;
 
 use crate::cli::{CommandResult, ExitStatus};
 use crate::export::OutputArgs;
@@ -229,7 +229,8 @@ impl Simulation {
         let load = |name: &str| self.files.load(name);
         let mut setup = Setup::new(&self.scenario, &self.registry, &load, seed)?;
         (setup.rows, setup.recovery_time) = (rows, recovery_time);
-        setup.bugs = self.bugs.iter().map(|bug| bugs::bug(bug)).collect::<Result<_, _>>()?;
+        setup.bugs =
+            self.bugs.iter().map(|bug| planted_bugs::bug(bug)).collect::<Result<_, _>>()?;
         let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
         let (outcome, panic) = panics::quietly(|| setup.run());
         let repeat = match outcome.violations() {

@@ -1,11 +1,11 @@
 //! Sentences about verdicts: what a checker found, why a run is not judged, where its input comes
 //! from, and what became of a pinned case. No other module makes them, and none reads them.
 
-use stormglass_scenarios::bugs::Noticed;
-use stormglass_scenarios::bugs::fork::ForkDiffers;
-use stormglass_scenarios::places::Places;
-use stormglass_scenarios::plan::PlannedFault;
-use stormglass_scenarios::regression::Kept;
+use stormglass_format::plan::PlannedFault;
+use stormglass_scenarios::failure::regression::Kept;
+use stormglass_scenarios::run::placement::Places;
+use stormglass_scenarios::studies::planted_bugs::Noticed;
+use stormglass_scenarios::studies::planted_bugs::fork::ForkDiffers;
 
 use crate::words::Names;
 

@@ -32,8 +32,8 @@ use std::collections::BTreeSet;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::acking::Acking;
 use stormglass_engine::raft::RaftPoint;
-use stormglass_scenarios::places::Places;
-use stormglass_scenarios::scenario::Role;
+use stormglass_format::scenario::Role;
+use stormglass_scenarios::run::placement::Places;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 

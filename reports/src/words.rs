@@ -5,8 +5,8 @@ use stormglass_engine::model::ids::{ComponentId, TaskId};
 use stormglass_engine::observation::fact::Fact;
 use stormglass_engine::observation::{Observation, OperationId};
 use stormglass_engine::raft::ReplicaId;
-use stormglass_scenarios::places::Places;
-use stormglass_scenarios::scenario::{Amount, Role};
+use stormglass_format::scenario::{Amount, Role};
+use stormglass_scenarios::run::placement::Places;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 

@@ -17,12 +17,12 @@ use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::CheckpointId;
 use stormglass_engine::node::Node;
-use stormglass_scenarios::catalog;
+use stormglass_format::catalog;
+use stormglass_format::scenario::{InputSource, Scenario, StateBackend};
+use stormglass_format::units::{Bandwidth, Rate, Text};
 use stormglass_scenarios::run::{Run, Setup};
-use stormglass_scenarios::scenario::{InputSource, Scenario, StateBackend};
-use stormglass_scenarios::topologies::Registry;
-use stormglass_scenarios::units::{Bandwidth, Rate, Text};
 use stormglass_sim::time::{Instant, Span};
+use stormglass_topologies::Registry;
 
 const KEYS: u64 = 10_000;
 /// Keys that change between two checkpoints, one a second.

@@ -12,15 +12,16 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 
 use stormglass_engine::planted::PlantedBug;
+use stormglass_format::input::Loader;
+use stormglass_format::problem::Problem;
+use stormglass_format::scenario::Scenario;
+use stormglass_topologies::Registry;
 
-use crate::input::Loader;
 use crate::outcome::RunOutcome;
-use crate::problem::Problem;
 use crate::run::Setup;
-use crate::scenario::Scenario;
-use crate::topologies::Registry;
 use crate::trial::Experiment;
 
+pub mod coverage;
 #[cfg(test)]
 mod tests;
 

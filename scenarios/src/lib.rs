@@ -1,9 +1,10 @@
-//! What is done to the engine, and how it is judged: scenarios, fault plans, runs and verdicts.
+//! Runs of a simulated cluster and their verdicts: checkers, oracles, campaigns and shrinking.
 //!
 //! ```
 //! use std::sync::Arc;
+//! use stormglass_format::catalog;
 //! use stormglass_scenarios::run::Setup;
-//! use stormglass_scenarios::{catalog, topologies::Registry};
+//! use stormglass_topologies::Registry;
 //!
 //! let scenario = Arc::new(catalog::load("word-count", &["input.words.count=5000"]).unwrap());
 //! let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 7).unwrap();
@@ -24,41 +25,25 @@
 //! **Invariant:** it never prints and never reads the machine's clock or files; whoever calls hands
 //! in a loader. Threads live in [`campaign`] alone.
 //!
-//! # The modules, in reading order
+//! # Modules
 //!
-//! * What people write: [`scenario`] in TOML or Rust; [`units`], its numbers; [`problem`], what a
-//!   mistake is answered with; [`catalog`], what is shipped; [`topologies`], by name.
-//! * What a seed makes of it: [`input`], the records; [`plan`], the faults; [`budget`], which of
-//!   them must be survived.
-//! * One run: [`run`] drives it; [`places`] has the addresses of its processes; `observer` receives
-//!   what they report, and passes it to [`checkers`] (the invariants) and to the metrics;
-//!   [`outcome`] is the result; [`rows`], what sinks made visible, and [`chronicle`], the
-//!   recording, are part of it if they were asked for.
-//! * One run after the other: [`savepoint`], taken or retained by one and restored by the next;
-//!   [`topic`], published by one and read by the next.
-//! * What the modules below know of a run, of whatever protocol it is: [`trial`].
-//! * Many runs: [`campaign`]; [`coverage`], what they could have seen; [`signature`], what failures
-//!   have in common; [`bugs`], planted and hunted; [`sweep`], over a grid of settings; [`compare`],
-//!   variants under the same faults; [`advise`], settings for a cluster; [`calibrate`], its
-//!   measured failures again.
-//! * One run kept: [`case`], it as a file; [`shrink`], the smallest that fails for the same reason;
-//!   [`explain`], why it failed; [`regression`], one that must not fail again.
+//! Scenario files, fault plans and inputs are in the crate `stormglass-format`.
+//!
+//! * One run: [`run`] builds the cluster and drives it. `observer` passes each observation to the
+//!   [`checkers`], the [`metrics`] and `protocol_state`. The [`oracle`] computes expected results.
+//!   [`outcome`] is the result of a run.
+//! * Many runs: a [`campaign`] tries seeds, and [`studies`] measure settings and planted bugs.
+//! * A broken run: [`failure`] saves, shrinks and explains it. [`trial`] has the traits by which
+//!   these know a run.
 
-pub mod advise;
-pub mod bugs;
-pub mod calibrate;
 pub mod campaign;
-pub mod case;
-pub mod compare;
-pub mod coverage;
-pub mod explain;
-pub mod regression;
-pub mod shrink;
-pub mod signature;
-pub mod sweep;
+pub mod checkers;
+pub mod failure;
+pub mod metrics;
+pub(crate) mod observer;
+pub mod oracle;
+pub mod outcome;
+pub(crate) mod protocol_state;
+pub mod run;
+pub mod studies;
 pub mod trial;
-
-pub use stormglass_format::{
-    budget, catalog, generate, input, json, plan, problem, scenario, schema, sql, topologies, units,
-};
-pub use stormglass_run::{checkers, chronicle, outcome, places, rows, run, savepoint, topic};

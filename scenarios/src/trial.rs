@@ -3,8 +3,8 @@
 //! None of it is about streams. A run is a pure function of its input: seed, plan, settings.
 //! Whoever implements these traits for a protocol can have many runs of it side by side
 //! ([`campaign::run`](crate::campaign::run)), the smallest input that fails for the same reason
-//! ([`shrink`](crate::shrink)), and how likely a failure was at each moment
-//! ([`explain::fate::curve`](crate::explain::fate::curve)). The stream engine is their first user.
+//! ([`shrink`](crate::failure::shrink)), and how likely a failure was at each moment
+//! ([`explain::fate::curve`](crate::failure::explain::likelihood::curve)). The stream engine is their first user.
 
 use stormglass_sim::time::Instant;
 

@@ -20,7 +20,6 @@ pub(crate) mod storm;
 mod tests;
 
 pub use latency::Latency;
-
 use storm::{ATTEMPTS, Storm};
 
 /// What all links of a world have in common.

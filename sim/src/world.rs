@@ -10,6 +10,12 @@ use alloc::sync::Arc;
 use alloc::vec;
 use core::hint::cold_path;
 
+use context::Handler;
+use kernel::{Envelope, Kernel};
+pub use limits::Exceeded;
+use limits::WorkMeter;
+use planted::{PlantedBugs, RareEvents};
+
 use crate::chance::{Chance, Purpose};
 use crate::conn::{Body, Conns};
 use crate::disk::{Disk, Owner};
@@ -26,11 +32,6 @@ use crate::queue::{Handle, Queue};
 use crate::time::Instant;
 use crate::trace::{self, Trace, TraceMark};
 use crate::watch::Watcher;
-use context::Handler;
-use kernel::{Envelope, Kernel};
-pub use limits::Exceeded;
-use limits::WorkMeter;
-use planted::{PlantedBugs, RareEvents};
 
 mod context;
 mod datagrams;

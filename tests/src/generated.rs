@@ -17,13 +17,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stormglass_engine::api::topology::Topology;
-use stormglass_scenarios::catalog;
-use stormglass_scenarios::problem::Problem;
+use stormglass_format::catalog;
+use stormglass_format::problem::Problem;
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::topologies::Registry;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
+use stormglass_topologies::Registry;
 
 mod bolts;
 pub mod campaign;

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::java;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::grouping;
-use stormglass_scenarios::scenario::Scenario;
+use stormglass_engine::grouping::java;
+use stormglass_format::scenario::Scenario;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::time::Span;
 

@@ -3,13 +3,13 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use stormglass_scenarios::catalog;
+use stormglass_format::catalog;
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::{Run, Setup};
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::topologies::Registry;
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::time::Instant;
+use stormglass_topologies::Registry;
 
 /// Settings that make a catalog scenario short enough to be run often. Faults keep their shares of
 /// the input; what lasts longer than the run is healed by its end.

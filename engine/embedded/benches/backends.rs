@@ -18,9 +18,9 @@ use std::hint::black_box;
 use std::time::{Duration, Instant as Clock};
 
 use stormglass_embedded::store::Redb;
-use stormglass_engine::api::java;
-use stormglass_engine::api::keys::KeyGroups;
+use stormglass_engine::api::key_groups::KeyGroups;
 use stormglass_engine::api::value::Value;
+use stormglass_engine::grouping::java;
 use stormglass_engine::model::ids::{CheckpointId, KeyGroup};
 use stormglass_engine::state::KeyedState;
 use stormglass_engine::state::backend::log::{Log, Wanted, recover};

@@ -15,7 +15,7 @@ use stormglass_sim::units::Size;
 
 use crate::api::cell::{Cell, CellKind};
 use crate::api::component::{Bolt, CustomStreamGrouping, Spout};
-use crate::api::keys::KeyGroups;
+use crate::api::key_groups::KeyGroups;
 use crate::api::stream::{DEFAULT_STREAM, Declarer, Fields};
 use crate::api::time::{Timing, WatermarkStrategy};
 use crate::api::topology::{

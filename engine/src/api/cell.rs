@@ -1,11 +1,13 @@
 //! Declared states: name, kind, version, time-to-live and migrations.
 
-use crate::api::value::Value;
-use crate::model::codec::{Decode, Encode};
 use core::fmt;
 use core::ops::Deref;
+
 use stormglass_derive::Words;
 use stormglass_sim::time::Span;
+
+use crate::api::value::Value;
+use crate::model::codec::{Decode, Encode};
 
 /// Kind of a state.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Decode, Words)]

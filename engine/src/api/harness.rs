@@ -2,7 +2,7 @@
 //!
 //! ```
 //! use stormglass_engine::api::harness::BoltHarness;
-//! use stormglass_engine::api::window::{COUNT, Window};
+//! use stormglass_engine::operators::window::{COUNT, Window};
 //! use stormglass_sim::time::Span;
 //!
 //! let views = Window::tumbling(Span::secs(60)).aggregate(&["page"], "time", ("views", COUNT));
@@ -64,7 +64,6 @@ use stormglass_sim::time::{Instant, Span};
 use crate::api::builder::TopologyBuilder;
 use crate::api::cell::{Cell, Ttl};
 use crate::api::component::{Bolt, BoltContext, Collector, Outcome, Record, Spout, SpoutContext};
-use crate::api::java;
 use crate::api::state::ValueState;
 use crate::api::stream::{DEFAULT_STREAM, Declarer, Fields};
 use crate::api::time::{LateKind, LateTuple, TimeDomain, Timer, WatermarkStrategy};
@@ -72,13 +71,14 @@ use crate::api::topology::{Component, ComponentKind, Grouping, Topology};
 use crate::api::tuple::{MessageId, Tuple};
 use crate::api::value::Value;
 use crate::event_time::clock::{Clock, Mark};
+use crate::grouping::java;
 use crate::model::ids::{ComponentId, Generation, Partition, Root, TaskId};
 use crate::state::operator::OperatorState;
 use crate::state::{Key, KeyedState};
 
-mod whole;
+mod topology;
 
-pub use whole::TopologyHarness;
+pub use topology::TopologyHarness;
 
 /// A tuple that the bolt emitted.
 #[derive(Clone, PartialEq, Eq, Debug)]

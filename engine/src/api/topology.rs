@@ -57,7 +57,7 @@ use stormglass_sim::units::Size;
 use crate::api::cell::Cell;
 use crate::api::component::{Bolt, ComponentError, CustomStreamGrouping, Record, Spout};
 use crate::api::foreign::ForeignRead;
-use crate::api::keys::KeyGroups;
+use crate::api::key_groups::KeyGroups;
 use crate::api::stream::{Stream, TableAccess};
 use crate::api::time::{LateTuple, Timing};
 use crate::api::value::Value;

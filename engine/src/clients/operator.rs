@@ -7,7 +7,7 @@ use alloc::sync::Arc;
 use stormglass_sim::node::Event;
 use stormglass_sim::time::{Instant, Span};
 
-use super::asking::{Asking, Rang};
+use super::pending_request::{Asking, Rang};
 use crate::cluster::Cluster;
 use crate::message::{Ask, Asked, Message};
 use crate::observation::{Call, Observation, OperationId};

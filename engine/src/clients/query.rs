@@ -13,11 +13,11 @@ use alloc::vec::Vec;
 use stormglass_sim::node::{Event, Lane, NodeId, TimerId};
 use stormglass_sim::time::{Instant, Span};
 
-use crate::api::java;
 use crate::api::topology::Topology;
 use crate::api::value::{self, Value};
 use crate::cluster::Cluster;
 use crate::grouping;
+use crate::grouping::java;
 use crate::message::{Ask, Asked, Message, not_to};
 use crate::model::assignment::Assignment;
 use crate::model::codec::Encode;

@@ -15,9 +15,9 @@ use alloc::vec::Vec;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
+use crate::checkpoint_store::pipeline::preferred;
 use crate::model::files::{FileId, FileRef, Replicas};
 use crate::model::ids::CheckpointId;
-use crate::services::pipeline::preferred;
 
 /// A copy counts as failed after this time, and a second more for each megabyte.
 const PATIENCE: Span = Span::secs(30);

@@ -17,9 +17,10 @@
 //! What was observed is part of the replicated metadata and changes by its commands alone, so that
 //! the next coordinator knows it. The interval itself follows from it, but for the hysteresis.
 
-use crate::model::codec::{Decode, Encode};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Share;
+
+use crate::model::codec::{Decode, Encode};
 
 pub mod formulas;
 #[cfg(test)]

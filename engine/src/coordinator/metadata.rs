@@ -21,9 +21,9 @@ use crate::model::codec::{Decode, Encode};
 use crate::model::command::{Answer, Command, GenerationEnd, Goal, Request, TransactionProgress};
 use crate::model::files::{FileId, FileRef, Part, Replicas};
 use crate::model::ids::{Attempt, CheckpointId, Generation};
+use crate::model::state_transaction::{TransactionPhase, TxState};
 use crate::observation::Call;
 use crate::planted::{PlantedBug, Switches};
-use crate::recovery::stateful_bolts::transaction::{TransactionPhase, TxState};
 
 /// What applying a request did.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -22,13 +22,12 @@ use crate::names::Probe;
 use crate::observation::Observation;
 use crate::planted::Switches;
 use crate::protocol::Cx;
-use crate::raft::storage;
 use crate::raft::{
     self, Entry, Index, Membership, PersistId, Raft, RaftOutput, RaftPoint, RaftSnapshot, Refusal,
-    ReplicaId, Term, Write,
+    ReplicaId, Term, Write, storage,
 };
-use crate::services::misread::{Misread, SecondReading};
-use crate::services::replace::{Replacement, ReplacementProgress, ReplacementProof};
+use crate::services::atomic_replace::{Replacement, ReplacementProgress, ReplacementProof};
+use crate::services::read_retry::{Misread, SecondReading};
 
 const MAIN: Lane = Lane(0);
 /// How long a frame may be the last one of the log before it is sealed, if something happens then:

@@ -8,9 +8,9 @@ use smol_str::SmolStr;
 
 use super::{Emitting, Locality};
 use crate::api::component::{CustomStreamGrouping, GroupingContext};
-use crate::api::java;
 use crate::api::topology::{Component, Input, Topology};
 use crate::api::value::Value;
+use crate::grouping::java;
 use crate::model::ids::TaskId;
 
 /// Storm's partial key: each key has two targets, and the emitter balances between them.

@@ -9,7 +9,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{FULL_LOAD, Locality};
-use crate::api::java::Random;
+use crate::grouping::java::Random;
 
 const MAX_WEIGHT: u32 = 100;
 /// What a congested target loses with a refresh; others gain 1.

@@ -9,8 +9,8 @@ use crate::model::codec::{Decode, Encode};
 use crate::model::ids::{
     CheckpointId, ComponentId, Generation, Partition, Root, TaskId, Tree, Txid,
 };
+use crate::model::state_transaction::Action;
 use crate::raft::Term;
-use crate::recovery::stateful_bolts::transaction::Action;
 
 /// The name of an emission of the checkpoint spout: a step that is repeated is another one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Decode)]

@@ -1,7 +1,8 @@
 //! What comes over the broker's console: an operator's request, or damage to its index.
 
-use crate::model::codec::Encode;
 use stormglass_sim::time::Span;
+
+use crate::model::codec::Encode;
 
 /// A request with a number, by which whoever made it knows what became of it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode)]

@@ -5,10 +5,10 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::fetch::Records;
+use crate::connectors::hdfs::name_node::namespace::FileBlock;
 use crate::model::codec::Encode;
 use crate::model::files::FileRef;
 use crate::model::ids::Partition;
-use crate::services::name_node::namespace::FileBlock;
 
 /// What a writer asks. Each partition has a folder of its own.
 #[derive(Clone, Copy, Debug, Encode)]

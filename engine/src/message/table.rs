@@ -4,10 +4,10 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::api::value::Value;
+use crate::connectors::cassandra::model::cell::StoredCell;
+use crate::connectors::cassandra::model::rows::{LatestRows, RowKey};
 use crate::model::codec::Encode;
 use crate::model::ids::{ComponentId, Generation, TaskId};
-use crate::table::cell::StoredCell;
-use crate::table::rows::{LatestRows, RowKey};
 
 /// The number of a request of its sender.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode)]

@@ -6,9 +6,9 @@ use alloc::vec::Vec;
 use stormglass_sim::node::{Lane, NodeId};
 
 use super::Data;
+use crate::connectors::receiver::log::TransactionRecords;
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::{ComponentId, Generation, TaskId};
-use crate::services::receiver::log::TransactionRecords;
 use crate::state::snapshot::Snapshot;
 
 /// What a task has made of some inputs: all of it becomes durable and visible at once.

@@ -5,12 +5,12 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::ops::Range;
 
+use stormglass_derive::Words;
 use stormglass_sim::time::Span;
 
 use crate::model::codec::{Decode, Encode};
 use crate::model::files::{FileId, Part};
 use crate::model::ids::{Attempt, CheckpointId, ComponentId, Generation};
-use stormglass_derive::Words;
 
 /// What a checkpoint is for.
 #[derive(

@@ -8,6 +8,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use smol_str::SmolStr;
+pub use stormglass_derive::{Decode, Encode};
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::node::{Lane, NodeId};
 use stormglass_sim::payload::Payload;
@@ -18,8 +19,6 @@ use crate::model::ids::{
     Attempt, CheckpointId, Child, ComponentId, Generation, KeyGroup, Partition, Root, StreamId,
     TaskId, Tree, Txid,
 };
-
-pub use stormglass_derive::{Decode, Encode};
 
 /// Most values take no more bytes than this.
 const USUAL: usize = 256;

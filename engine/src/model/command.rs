@@ -12,8 +12,8 @@ use crate::model::checkpoint::Completed;
 use crate::model::codec::{Decode, Encode};
 use crate::model::files::{FileId, Part, Replicas};
 use crate::model::ids::{CheckpointId, ComponentId, Generation, TaskId};
+use crate::model::state_transaction::TxState;
 use crate::observation::Call;
-use crate::recovery::stateful_bolts::transaction::TxState;
 
 /// How the topology is to be spread. Operators change it; schedulers follow it.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]

@@ -51,7 +51,7 @@ number!(
     Txid(u32), "tx"
 );
 number!(
-    /// A share of the keys: see [`KeyGroups`](crate::api::keys::KeyGroups).
+    /// A share of the keys: see [`KeyGroups`](crate::api::key_groups::KeyGroups).
     KeyGroup(u16), "kg"
 );
 number!(

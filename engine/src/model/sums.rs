@@ -2,9 +2,9 @@
 
 use alloc::vec::Vec;
 
+use crate::micro_batches::batch_table::TableKind;
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::{TaskId, Txid};
-use crate::recovery::micro_batches::table::TableKind;
 
 /// A sum, or what is added to one.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Encode, Decode)]

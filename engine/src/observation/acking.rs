@@ -1,9 +1,10 @@
 //! What is told where acking and the commit of stateful bolts take the place of barriers.
 
+use stormglass_derive::{Facts, Words};
+
 use crate::model::codec::Encode;
 use crate::model::ids::{CheckpointId, Child, ComponentId, Generation, Root, TaskId, Txid};
-use crate::recovery::stateful_bolts::transaction::TransactionPhase;
-use stormglass_derive::{Facts, Words};
+use crate::model::state_transaction::TransactionPhase;
 
 /// One thing that is told.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]

@@ -4,9 +4,9 @@ use stormglass_sim::node::NodeId;
 
 use crate::api::component::ComponentError;
 use crate::api::time::LateTuple;
+use crate::connectors::cassandra::model::rows::RowKey;
 use crate::message::table::TableRequestId;
 use crate::model::ids::{Child, Root, TaskId};
-use crate::table::rows::RowKey;
 
 /// A report with a text or a row. Details are no part of a run's digest.
 #[derive(Clone, Debug)]

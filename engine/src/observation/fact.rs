@@ -169,7 +169,7 @@ words! {
     super::CheckpointStep = "step"
     super::acking::Versioning = "versioning"
     crate::model::checkpoint::CheckpointKind = "purpose"
-    crate::queue::messages::DeathReason = "death"
-    crate::recovery::stateful_bolts::transaction::TransactionPhase = "phase"
+    crate::connectors::rabbitmq::model::messages::DeathReason = "death"
+    crate::model::state_transaction::TransactionPhase = "phase"
     crate::wire::settings::WireFault = "wire-fault"
 }

@@ -1,9 +1,10 @@
 //! Events about the files of checkpoints.
 
-use crate::model::codec::Encode;
-use crate::model::ids::{CheckpointId, Generation, TaskId};
 use stormglass_derive::Facts;
 use stormglass_sim::node::NodeId;
+
+use crate::model::codec::Encode;
+use crate::model::ids::{CheckpointId, Generation, TaskId};
 
 /// An event about files of checkpoints.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]

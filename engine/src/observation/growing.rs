@@ -1,8 +1,9 @@
 //! Observations of files that grow.
 
+use stormglass_derive::Facts;
+
 use crate::model::codec::Encode;
 use crate::model::ids::{Partition, TaskId};
-use stormglass_derive::Facts;
 
 /// One thing that the name node tells of a folder.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]

@@ -1,8 +1,9 @@
 //! What is told of the input log: records that are not there any more.
 
+use stormglass_derive::Facts;
+
 use crate::model::codec::Encode;
 use crate::model::ids::{Generation, Partition, Root, TaskId};
-use stormglass_derive::Facts;
 
 /// One thing that is told of the input log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]

@@ -1,9 +1,10 @@
 //! Observations of queues.
 
+use stormglass_derive::Facts;
+
+use crate::connectors::rabbitmq::model::messages::DeathReason;
 use crate::model::codec::Encode;
 use crate::model::ids::{Child, ComponentId, Generation, Root, TaskId};
-use crate::queue::messages::DeathReason;
-use stormglass_derive::Facts;
 
 /// One thing that a queue broker tells.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]

@@ -1,8 +1,9 @@
 //! Observations of a distributed table.
 
+use stormglass_derive::Facts;
+
 use crate::model::codec::Encode;
 use crate::model::ids::ComponentId;
-use stormglass_derive::Facts;
 
 /// One thing that a worker tells of the table that it uses.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]

@@ -1,10 +1,10 @@
 //! Observations of messages between workers that are written as bytes.
 
+use stormglass_derive::Facts;
 use stormglass_sim::node::NodeId;
 
 use crate::model::codec::Encode;
 use crate::wire::settings::WireFault;
-use stormglass_derive::Facts;
 
 /// One thing that a worker tells of such a message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]

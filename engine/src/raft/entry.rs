@@ -1,12 +1,13 @@
 //! What is in the log: entries, and the snapshot that stands for the log before them.
 
-use crate::model::codec::{Decode, Encode};
-use crate::raft::membership::Membership;
-use crate::raft::types::{Index, ReplicaId, Term};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_sim::hash::Mixer;
+
+use crate::model::codec::{Decode, Encode};
+use crate::raft::membership::Membership;
+use crate::raft::types::{Index, ReplicaId, Term};
 
 /// An entry of the log.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]

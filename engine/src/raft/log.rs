@@ -1,10 +1,11 @@
 //! The log: entries without gaps, after a snapshot that stands for those before.
 
-use crate::raft::entry::{Entry, RaftSnapshot};
-use crate::raft::types::{Index, Term};
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+
+use crate::raft::entry::{Entry, RaftSnapshot};
+use crate::raft::types::{Index, Term};
 
 #[cfg(test)]
 mod tests;

@@ -4,12 +4,13 @@
 //! voters and a majority of the new ones. A membership is in force from the moment that it is in
 //! the log, committed or not; if its entry is cut off again, so is its force.
 
-use crate::model::codec::{Decode, Encode};
-use crate::raft::types::{Index, ReplicaId};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_sim::sorted::ascending;
+
+use crate::model::codec::{Decode, Encode};
+use crate::raft::types::{Index, ReplicaId};
 
 #[cfg(test)]
 mod tests;

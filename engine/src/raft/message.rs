@@ -1,11 +1,12 @@
 //! What replicas say to each other.
 
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
 use crate::model::codec::Encode;
 use crate::raft::entry::Entry;
 use crate::raft::membership::Membership;
 use crate::raft::types::{Index, Term};
-use alloc::sync::Arc;
-use alloc::vec::Vec;
 
 #[cfg(test)]
 mod tests;

@@ -3,12 +3,13 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_derive::Facts;
+
 use crate::model::codec::{Decode, Encode};
 use crate::planted::{PlantedBug, Switches};
 use crate::raft::entry::{Entry, RaftSnapshot};
 use crate::raft::message::RaftMessage;
 use crate::raft::types::{Index, ReplicaId, Term};
-use stormglass_derive::Facts;
 
 /// Names a request to persist; they rise.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]

@@ -5,14 +5,15 @@
 //! leader's entries go out while its own disk is still busy (10.2.1), but it counts itself only
 //! when it has them.
 
+use alloc::vec::Vec;
+
+use stormglass_sim::time::Instant;
+
 use crate::raft::entry::Durable;
 use crate::raft::message::{MessageKind, RaftMessage};
 use crate::raft::output::{PersistId, RaftOutput, RaftPoint, Write};
 use crate::raft::replica::{Held, Raft};
 use crate::raft::types::{Index, ReplicaId};
-use alloc::vec::Vec;
-
-use stormglass_sim::time::Instant;
 
 impl Raft {
     fn issue(&mut self, write: Write, out: &mut Vec<RaftOutput>) -> PersistId {

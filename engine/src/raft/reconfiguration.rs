@@ -1,5 +1,10 @@
 //! Changes of the membership (chapter 4).
 
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use stormglass_sim::time::Instant;
+
 use crate::planted::PlantedBug;
 use crate::raft::entry::Body;
 use crate::raft::membership::{Membership, half, majority};
@@ -7,9 +12,6 @@ use crate::raft::output::{RaftOutput, RaftPoint};
 use crate::raft::progress::Progress;
 use crate::raft::replica::Raft;
 use crate::raft::types::{Index, Refusal, ReplicaId};
-use alloc::sync::Arc;
-use alloc::vec::Vec;
-use stormglass_sim::time::Instant;
 impl Raft {
     /// What a quorum of the membership in force agrees on.
     pub(super) fn agreed<T: Ord + Copy>(

@@ -1,5 +1,12 @@
 //! What a replica remembers. Its methods are in the files of the protocol's parts.
 
+use alloc::collections::VecDeque;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::time::Instant;
+
 use crate::planted::Switches;
 use crate::raft::entry::Entry;
 use crate::raft::log::Log;
@@ -8,11 +15,6 @@ use crate::raft::message::RaftMessage;
 use crate::raft::output::PersistId;
 use crate::raft::progress::Progress;
 use crate::raft::types::{Index, RaftRole, ReplicaId, ReplicaSettings, Term};
-use alloc::collections::VecDeque;
-use alloc::sync::Arc;
-use alloc::vec::Vec;
-use stormglass_sim::sorted::SortedMap;
-use stormglass_sim::time::Instant;
 /// One replica.
 ///
 /// Whatever happens to it is a call, and what it wants done is appended to `out`, to be carried out

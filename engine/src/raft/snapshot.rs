@@ -1,5 +1,10 @@
 //! Log compaction, and snapshots on their way to those who are too far behind (chapter 5).
 
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use stormglass_sim::time::Instant;
+
 use crate::planted::PlantedBug;
 use crate::raft::entry::RaftSnapshot;
 use crate::raft::log::Log;
@@ -9,10 +14,6 @@ use crate::raft::output::{RaftOutput, RaftPoint, Write};
 use crate::raft::progress::{State, Transmission, feed};
 use crate::raft::replica::{Part, Raft, Receiving};
 use crate::raft::types::{Index, ReplicaId};
-use alloc::sync::Arc;
-use alloc::vec::Vec;
-
-use stormglass_sim::time::Instant;
 
 impl Raft {
     /// Takes a snapshot of the state machine at `through`, which it has applied, in the place of

@@ -1,13 +1,14 @@
 //! Leadership handed over on purpose (3.10).
 
+use alloc::vec::Vec;
+
+use stormglass_sim::time::Instant;
+
 use crate::planted::PlantedBug;
 use crate::raft::message::MessageKind;
 use crate::raft::output::{RaftOutput, RaftPoint, bug};
 use crate::raft::replica::{Raft, Transfer};
 use crate::raft::types::{RaftRole, Refusal, ReplicaId};
-use alloc::vec::Vec;
-
-use stormglass_sim::time::Instant;
 
 impl Raft {
     /// Hands leadership to another voter. Until that is over, or an election timeout has passed,

@@ -1,8 +1,10 @@
 //! Numbers, settings and roles of Raft.
 
-use crate::model::codec::{Decode, Encode};
 use core::fmt;
+
 use stormglass_sim::time::Span;
+
+use crate::model::codec::{Decode, Encode};
 
 /// A replica: its number in the cluster's list of coordinators, from 0.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]

@@ -8,7 +8,7 @@
 //! whoever is first. What sources read depends on time: a copy that comes second begins again where
 //! the first one is. If a worker is lost, the other copies are at work already.
 //!
-//! This is the task's half; the [receiver](crate::services::receiver) has the topics. There is
+//! This is the task's half; the [receiver](crate::connectors::receiver) has the topics. There is
 //! nothing that a coordinator would have to decide.
 
 use alloc::boxed::Box;
@@ -16,6 +16,7 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::connectors::receiver::log::TransactionRecords;
 use crate::message::topics::{Come, Held, TaskLife, TaskTransaction, TopicRead, TopicState};
 use crate::message::{Data, Deployment, Message, Transaction, not_to};
 use crate::model::ids::Root;
@@ -24,12 +25,12 @@ use crate::observation::Observation;
 use crate::observation::acking::Acking;
 use crate::planted::PlantedBug;
 use crate::recovery::interface::{Participation, Woken};
-use crate::services::receiver::log::TransactionRecords;
 use crate::state::backend::Backend;
 use crate::state::snapshot::Snapshot;
-use crate::worker::body::{Body, Role, Stage};
-use crate::worker::links::{Env, Failed};
-use crate::worker::timers::{self, Token};
+use crate::task::links::{Env, Failed};
+use crate::task::runtime::{Body, Role, Stage};
+use crate::task::timer_tokens;
+use crate::task::timer_tokens::Token;
 
 mod local;
 
@@ -99,7 +100,7 @@ impl Transactions {
             return commit(body, env);
         }
         self.armed = true;
-        let token = timers::commit(body.id, env.generation);
+        let token = timer_tokens::commit(body.id, env.generation);
         env.cx.set_timer(env.lane(body.id), interval, token);
     }
 

@@ -15,9 +15,9 @@ use crate::model::command::{Asker, Request};
 use crate::model::files::FileId;
 use crate::model::ids::{CheckpointId, TaskId};
 use crate::state::snapshot::Snapshot;
-use crate::worker::body::Body;
-use crate::worker::links::{Env, Failed};
-use crate::worker::timers::Token;
+use crate::task::links::{Env, Failed};
+use crate::task::runtime::Body;
+use crate::task::timer_tokens::Token;
 
 /// What the coordinator has to do after a call of a mechanism.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -12,8 +12,8 @@ use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
 
 use super::{GroupSnapshot, Key, KeyedState, RowSizes, decode_values, encode_values};
-use crate::api::java;
 use crate::api::value::Value;
+use crate::grouping::java;
 use crate::model::ids::KeyGroup;
 use crate::state::backend::{EntryChange, KeyRange, StoredEntry};
 

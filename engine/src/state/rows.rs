@@ -9,8 +9,8 @@ use stormglass_sim::payload::Payload;
 use super::delta::each_row;
 use super::snapshot::Snapshot;
 use super::{Key, KeyedState, decode_values};
-use crate::api::java;
 use crate::api::value::Value;
+use crate::grouping::java;
 use crate::model::ids::KeyGroup;
 
 /// A key and its group.

@@ -4,16 +4,15 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use proptest::prelude::*;
-
 use stormglass_sim::payload::Payload;
 
 use super::delta::Keys;
 use super::{GroupSnapshot, KeyedState};
-use crate::api::java;
-use crate::api::keys::KeyGroups;
+use crate::api::key_groups::KeyGroups;
 use crate::api::state::ValueState;
 use crate::api::time::TimeDomain;
 use crate::api::value::{Value, fingerprint, rank};
+use crate::grouping::java;
 use crate::model::ids::KeyGroup;
 
 const GROUPS: u16 = 4;

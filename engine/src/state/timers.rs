@@ -11,9 +11,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{Key, KeyedState};
-use crate::api::java;
 use crate::api::time::TimeDomain;
 use crate::api::value::Value;
+use crate::grouping::java;
 
 /// The timers of a task.
 #[derive(Clone, Debug)]

@@ -23,8 +23,8 @@ use stormglass_sim::time::{Instant, Span};
 use super::message;
 use super::settings::{Compression, WireFault, WireProtocol, WireSettings};
 use crate::message::Message;
-use crate::thrift::binary::BinaryProtocol;
-use crate::thrift::compact::CompactProtocol;
+use crate::wire::thrift::binary::BinaryProtocol;
+use crate::wire::thrift::compact::CompactProtocol;
 
 const VERSION: u8 = 1;
 const LENGTH: usize = 4;

@@ -43,8 +43,8 @@ use crate::message::{Credit, Data, Message};
 use crate::model::checkpoint::Barrier;
 use crate::model::codec::Decode;
 use crate::model::ids::{Child, Generation, Root, StreamId, TaskId, Tree};
-use crate::thrift::ThriftType::{Binary, Bool, Double, I16, I32, I64, List, Struct};
-use crate::thrift::{ThriftMessage, ThriftMessageKind, ThriftProtocol, skip, write_stop};
+use crate::wire::thrift::ThriftType::{Binary, Bool, Double, I16, I32, I64, List, Struct};
+use crate::wire::thrift::{ThriftMessage, ThriftMessageKind, ThriftProtocol, skip, write_stop};
 
 /// Lists of values in each other, at most.
 const DEPTH: u32 = 64;

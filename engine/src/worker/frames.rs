@@ -6,7 +6,6 @@ use stormglass_sim::node::{ConnId, Lane, Message as _, NodeId};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
 
-use super::links::Env;
 use crate::cluster::Cluster;
 use crate::message::Message;
 use crate::model::ids::TaskId;
@@ -14,6 +13,7 @@ use crate::observation::Observation;
 use crate::observation::wire::WireEvent;
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
+use crate::task::links::Env;
 use crate::wire::frame::{self, Number};
 use crate::wire::settings::WireFault;
 

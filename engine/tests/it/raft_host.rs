@@ -6,8 +6,8 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use stormglass_engine::model::codec::Encode;
 
+use stormglass_engine::model::codec::Encode;
 use stormglass_engine::model::frame::Frames;
 use stormglass_engine::planted::Switches;
 use stormglass_engine::raft::storage::{recover, rewrite};

@@ -2,11 +2,12 @@
 
 #![expect(clippy::disallowed_macros, reason = "what was measured is printed")]
 
-use crate::raft_host::{Load, leader, settings, world};
 use stormglass_sim::fault::Fault;
 use stormglass_sim::net::NetworkSpec;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
+
+use crate::raft_host::{Load, leader, settings, world};
 
 /// The time from the crash of a leader to the first entry that another one commits.
 fn recovery(seed: u64) -> Span {

@@ -3,9 +3,9 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use stormglass_format::plan::Seed;
+use stormglass_format::units::{Share, Text};
 use stormglass_scenarios::campaign::Shard;
-use stormglass_scenarios::plan::Seed;
-use stormglass_scenarios::units::{Share, Text};
 use stormglass_sim::time::{Instant, Span};
 
 /// Begins the name of a commit where a seed is expected.

@@ -7,10 +7,12 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde::Serialize;
-use stormglass_scenarios::advise::{BestInterval, ClusterNumbers, Doubled, RUNS, Simulated};
-use stormglass_scenarios::topologies::Registry;
-use stormglass_scenarios::units::{Bandwidth, Rate, Share, Size};
+use stormglass_format::units::{Bandwidth, Rate, Share, Size};
+use stormglass_scenarios::studies::advise::{
+    BestInterval, ClusterNumbers, Doubled, RUNS, Simulated,
+};
 use stormglass_sim::time::Span;
+use stormglass_topologies::Registry;
 
 use super::progress::Progress;
 use crate::cli::{CommandResult, Error, ExitStatus, values};

@@ -1,7 +1,7 @@
 //! `budget`: which faults a cluster must tolerate, as a table.
 
-use stormglass_scenarios::budget::{BudgetCell, Harm, Promise, Service, cell};
-use stormglass_scenarios::scenario::ActionKind;
+use stormglass_format::budget::{BudgetCell, Harm, Promise, Service, cell};
+use stormglass_format::scenario::ActionKind;
 
 use crate::cli::{CommandResult, ExitStatus};
 use crate::page::{Align, Style, Table, Terminal, labelled};

@@ -1,4 +1,4 @@
-//! `bugs`: checks that the checkers catch every planted bug.
+//! `planted_bugs`: checks that the checkers catch every planted bug.
 //!
 //! `general` searches the general catalog, which is not tailored to any bug; `folder` saves the
 //! results, `prove` makes a case of each catch, `page` shows it all; `directed` runs the scenario
@@ -8,8 +8,9 @@ use std::ops::Range;
 use std::path::PathBuf;
 
 use clap::Args;
-use stormglass_scenarios::bugs::{self, ALL, Bug};
-use stormglass_scenarios::problem::Problem;
+use stormglass_format::problem::Problem;
+use stormglass_scenarios::studies::planted_bugs;
+use stormglass_scenarios::studies::planted_bugs::{ALL, Bug};
 
 use crate::cli::{CommandResult, Error, values};
 
@@ -71,6 +72,6 @@ fn chosen(names: &[String]) -> Result<Vec<&'static Bug>, Problem> {
     if names.is_empty() {
         return Ok(ALL.iter().collect());
     }
-    let find = |name: &String| bugs::find(name);
+    let find = |name: &String| planted_bugs::find(name);
     names.iter().map(find).collect()
 }

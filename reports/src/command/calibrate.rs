@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
-use stormglass_scenarios::calibrate::{
+use stormglass_scenarios::studies::calibrate::{
     CalibratedCosts, Calibration, MeasuredFailures, RepeatedFailure, ratio,
 };
-use stormglass_scenarios::sweep::grid::Unit;
-use stormglass_scenarios::topologies::Registry;
+use stormglass_scenarios::studies::sweep::grid::Unit;
 use stormglass_sim::time::Span;
+use stormglass_topologies::Registry;
 
 use super::progress::Progress;
 use crate::cli::{CommandResult, Error, ExitStatus, values};

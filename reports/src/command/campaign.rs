@@ -8,12 +8,12 @@ use std::time::Instant;
 
 use stormglass_engine::api::topology::Topology;
 use stormglass_engine::planted::PlantedBug;
-use stormglass_scenarios::bugs::worlds::{Source, Worlds};
+use stormglass_format::problem::Problem;
+use stormglass_format::scenario::Scenario;
+use stormglass_format::units::Share;
 use stormglass_scenarios::campaign::{Campaign, Next};
-use stormglass_scenarios::problem::Problem;
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::topologies::Registry;
-use stormglass_scenarios::units::Share;
+use stormglass_scenarios::studies::planted_bugs::worlds::{Source, Worlds};
+use stormglass_topologies::Registry;
 
 use crate::cli::{CampaignArgs, CommandResult, Error, ExitStatus};
 use crate::command::folder::{self, Folder};
@@ -32,11 +32,10 @@ mod page;
 mod row;
 mod tally;
 
-pub(super) use manifest::Written;
-
 use failures::Explainer;
 use limits::Limits;
 use manifest::Manifest;
+pub(super) use manifest::Written;
 use row::Row;
 use tally::Tally;
 

@@ -3,12 +3,12 @@
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Command, CommandFactory};
 use serde::Serialize;
-use stormglass_scenarios::bugs::{ALL, Bug, Plant};
-use stormglass_scenarios::catalog::{self, CatalogEntry};
-use stormglass_scenarios::scenario::{ActionEntry, ActionKind};
-use stormglass_scenarios::schema;
-use stormglass_scenarios::sweep::facts::Measure;
-use stormglass_scenarios::topologies::Registry;
+use stormglass_format::catalog::CatalogEntry;
+use stormglass_format::scenario::{ActionEntry, ActionKind};
+use stormglass_format::{catalog, schema};
+use stormglass_scenarios::studies::planted_bugs::{ALL, Bug, Plant};
+use stormglass_scenarios::studies::sweep::facts::Measure;
+use stormglass_topologies::Registry;
 
 use crate::cli::{Cli, CommandResult, ExitStatus};
 use crate::page::{Style, Terminal, labelled};

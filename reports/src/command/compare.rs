@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use stormglass_format::problem::Problem;
+use stormglass_format::units::Share;
 use stormglass_scenarios::campaign::{self, Next};
-use stormglass_scenarios::problem::Problem;
-use stormglass_scenarios::topologies::Registry;
-use stormglass_scenarios::units::Share;
+use stormglass_topologies::Registry;
 
 use super::progress::Progress;
 use super::signals::Signals;

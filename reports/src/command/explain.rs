@@ -3,16 +3,16 @@
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
+use stormglass_format::problem::Problem;
 use stormglass_scenarios::checkers::finding::Violation;
-use stormglass_scenarios::explain::chain::{self, Chain, What};
-use stormglass_scenarios::explain::critical::{self, Critical, MOVED};
-use stormglass_scenarios::explain::fate::{self, Chance};
-use stormglass_scenarios::explain::{Ending, state};
-use stormglass_scenarios::problem::Problem;
+use stormglass_scenarios::failure::explain::chain::{Chain, What};
+use stormglass_scenarios::failure::explain::critical::{Critical, MOVED};
+use stormglass_scenarios::failure::explain::likelihood::Chance;
+use stormglass_scenarios::failure::explain::{Ending, chain, critical, likelihood, state};
+use stormglass_scenarios::failure::shrink::Shrinkage;
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::shrink::Shrinkage;
-use stormglass_scenarios::topologies::Registry;
 use stormglass_sim::time::Instant;
+use stormglass_topologies::Registry;
 
 use super::progress::Status;
 use crate::cli::{CommandResult, ExitStatus, values};
@@ -100,10 +100,10 @@ pub fn explain(args: &ExplainArgs, registry: &Registry) -> Result<CommandResult,
         })
     };
     let without_any = critical::without_any(&setup, violation.invariant());
-    let points = fate::points(&outcome, violation.at, args.points);
+    let points = likelihood::points(&outcome, violation.at, args.points);
     let all = points.len() as u64 * args.forks;
     let mut runs = 0;
-    let curve = fate::fate(&setup, violation.invariant(), &points, args.forks, || {
+    let curve = likelihood::fate(&setup, violation.invariant(), &points, args.forks, || {
         runs += 1;
         progress.show(&format!("continuations: run {runs} of {all}"));
     });
@@ -349,7 +349,7 @@ impl Told<'_> {
 
     fn verdict_of_fate(&self) -> String {
         let all = |chance: &Chance| chance.same + chance.other == chance.forks;
-        match fate::inevitable_from(self.curve) {
+        match likelihood::inevitable_from(self.curve) {
             Some(at) => {
                 format!("All continuations fail from {} on.", words::instant(at))
             }
@@ -379,7 +379,7 @@ impl Told<'_> {
             faults: self.faults,
             without_any_fault: self.without_any,
             curve: self.curve,
-            inevitable_from_ns: fate::inevitable_from(self.curve).map(Instant::nanos),
+            inevitable_from_ns: likelihood::inevitable_from(self.curve).map(Instant::nanos),
         })
     }
 }

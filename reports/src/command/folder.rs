@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use stormglass_scenarios::problem::Problem;
+use stormglass_format::problem::Problem;
 
 use crate::cli::Error;
 use crate::files;

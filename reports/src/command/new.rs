@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use stormglass_scenarios::problem::Problem;
+use stormglass_format::problem::Problem;
 
 use crate::cli::{CommandResult, Error, ExitStatus};
 use crate::files::reason;
@@ -96,7 +96,7 @@ insta = "1"
 [profile.dev.package]
 stormglass-sim.opt-level = 1
 stormglass-engine.opt-level = 1
-stormglass-run.opt-level = 1
+stormglass-scenarios.opt-level = 1
 "*".debug = false
 
 # For campaigns of many seeds: `cargo build --profile campaign`.

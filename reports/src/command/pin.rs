@@ -2,10 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use stormglass_scenarios::case::Case;
-use stormglass_scenarios::problem::Problem;
-use stormglass_scenarios::regression::{self, Kept};
-use stormglass_scenarios::topologies::Registry;
+use stormglass_format::problem::Problem;
+use stormglass_scenarios::failure::case::Case;
+use stormglass_scenarios::failure::regression;
+use stormglass_scenarios::failure::regression::Kept;
+use stormglass_topologies::Registry;
 
 use crate::cli::{self, CommandResult, Error, ExitStatus};
 use crate::page::{Terminal, labelled};
@@ -92,7 +93,7 @@ fn page(case: &Case, law: &str, kept: &Kept, path: &Path, registry: &Registry) -
         }
     };
     let call = format!(
-        "call stormglass::pinned::assert_kept({:?}, &Registry::default()) in a #[test], with your \
+        "call crate::pinned::assert_kept({:?}, &Registry::default()) in a #[test], with your \
          own topologies in the registry",
         folder.display().to_string()
     );

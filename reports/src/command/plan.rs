@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use stormglass_engine::planted::RareEvent;
-use stormglass_scenarios::plan::{Plan, Trigger};
-use stormglass_scenarios::problem::Problem;
+use stormglass_format::plan::{Plan, Trigger};
+use stormglass_format::problem::Problem;
+use stormglass_format::scenario::Scenario;
+use stormglass_format::units::Text;
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::topologies::Registry;
-use stormglass_scenarios::units::Text;
 use stormglass_sim::time::Instant;
+use stormglass_topologies::Registry;
 
 use crate::cli::{CommandResult, ExitStatus, PlanArgs};
 use crate::files;

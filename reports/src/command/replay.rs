@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use stormglass_scenarios::case::Case;
+use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_scenarios::topologies::Registry;
+use stormglass_topologies::Registry;
 
 use super::run;
 use crate::cli::{CommandResult, Error, ExitStatus, ReplayArgs};

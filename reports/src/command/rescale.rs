@@ -3,12 +3,12 @@
 
 use std::sync::Arc;
 
+use stormglass_format::problem::Problem;
 use stormglass_scenarios::outcome::Verdict;
-use stormglass_scenarios::problem::Problem;
-use stormglass_scenarios::rows::RowRecording;
+use stormglass_scenarios::outcome::rows::RowRecording;
+use stormglass_scenarios::run::savepoint::{Savepoint, halfway};
 use stormglass_scenarios::run::{Run, Setup};
-use stormglass_scenarios::savepoint::{Savepoint, halfway};
-use stormglass_scenarios::topologies::Registry;
+use stormglass_topologies::Registry;
 
 use super::run::{answer, note_panic, repeat, report};
 use crate::cli::{CommandResult, ExitStatus, RunArgs};

@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stormglass_engine::api::topology::Topology;
-use stormglass_scenarios::case::Case;
+use stormglass_format::plan::Plan;
+use stormglass_format::problem::Problem;
+use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_scenarios::plan::Plan;
-use stormglass_scenarios::problem::Problem;
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::topologies::Registry;
+use stormglass_topologies::Registry;
 
 use crate::cli::{CommandResult, Error, ExitStatus, RunArgs, last_panic};
 use crate::page::Terminal;

@@ -2,11 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use stormglass_format::problem::Problem;
 use stormglass_scenarios::campaign::Next;
-use stormglass_scenarios::case::Case;
-use stormglass_scenarios::problem::Problem;
-use stormglass_scenarios::shrink::{self, Budget, Progress, Shrunk};
-use stormglass_scenarios::topologies::Registry;
+use stormglass_scenarios::failure::case::Case;
+use stormglass_scenarios::failure::shrink;
+use stormglass_scenarios::failure::shrink::{Budget, Progress, Shrunk};
+use stormglass_topologies::Registry;
 
 use crate::cli::{self, CommandResult, Error, ExitStatus, values};
 use crate::command::progress::Status;

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use serde_json::json;
 use stormglass_engine::api::value::Value;
+use stormglass_format::problem::{Place, Problem};
+use stormglass_scenarios::outcome::rows::{PublishedRow, RowField, RowRecording, SinkRows};
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict};
-use stormglass_scenarios::problem::{Place, Problem};
-use stormglass_scenarios::rows::{PublishedRow, RowField, RowRecording, SinkRows};
 use stormglass_scenarios::run::{ComponentTable, Run, Setup};
-use stormglass_scenarios::sql::{GivenTable, select};
-use stormglass_scenarios::topologies::Registry;
 use stormglass_sim::time::Instant;
+use stormglass_sql::{GivenTable, select};
+use stormglass_topologies::Registry;
 
 use crate::cli::{CommandResult, ExitStatus, SqlArgs};
 use crate::page::{Align, Table, Terminal};

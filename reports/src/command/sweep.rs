@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
+use stormglass_format::problem::Problem;
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::campaign::{Next, Shard};
-use stormglass_scenarios::problem::Problem;
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::sweep::facts::Measure;
-use stormglass_scenarios::sweep::grid::{Grid, GridAxis};
-use stormglass_scenarios::sweep::{Row, Sweep, Swept};
-use stormglass_scenarios::topologies::Registry;
+use stormglass_scenarios::studies::sweep::facts::Measure;
+use stormglass_scenarios::studies::sweep::grid::{Grid, GridAxis};
+use stormglass_scenarios::studies::sweep::{Row, Sweep, Swept};
+use stormglass_topologies::Registry;
 
 use super::folder::{Folder, Line};
 use super::progress::Progress;

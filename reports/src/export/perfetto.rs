@@ -12,7 +12,7 @@ use std::ops::Range;
 
 use stormglass_engine::model::ids::TaskId;
 use stormglass_engine::observation::Observation;
-use stormglass_scenarios::chronicle::{Chronicle, End};
+use stormglass_scenarios::outcome::recording::{Chronicle, End};
 use stormglass_scenarios::outcome::{RecoveryFacts, RunOutcome};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};

@@ -1,9 +1,9 @@
 //! Medians against the first axis: a line for each point of the second one, a panel for each
 //! measure and each point of further axes.
 
-use stormglass_scenarios::sweep::facts::Measure;
-use stormglass_scenarios::sweep::grid::GridAxis;
-use stormglass_scenarios::sweep::statistics::Summary;
+use stormglass_scenarios::studies::sweep::facts::Measure;
+use stormglass_scenarios::studies::sweep::grid::GridAxis;
+use stormglass_scenarios::studies::sweep::statistics::Summary;
 
 use super::Seen;
 use super::titles::{self, TitleSubject};

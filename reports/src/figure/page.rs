@@ -1,7 +1,7 @@
 //! A sweep as one HTML page without external files: the figure, its numbers, and its command.
 
-use stormglass_scenarios::sweep::Swept;
-use stormglass_scenarios::sweep::facts::Measure;
+use stormglass_scenarios::studies::sweep::Swept;
+use stormglass_scenarios::studies::sweep::facts::Measure;
 
 use crate::page::escaped;
 use crate::plot::{Plot, quantity, svg};

@@ -1,8 +1,8 @@
 //! Recovery time in its five phases, against a number.
 
-use stormglass_scenarios::sweep::facts::Measure;
-use stormglass_scenarios::sweep::grid::GridAxis;
-use stormglass_scenarios::sweep::statistics::Summary;
+use stormglass_scenarios::studies::sweep::facts::Measure;
+use stormglass_scenarios::studies::sweep::grid::GridAxis;
+use stormglass_scenarios::studies::sweep::statistics::Summary;
 
 use super::Seen;
 use super::shape::{measured, sentence};
@@ -44,7 +44,7 @@ impl Recoveries {
 pub fn plot(seen: &Seen<'_>) -> Plot {
     let axis = &super::in_words(&seen.swept.grid.axes[0]);
     let others = vec![0; seen.swept.grid.axes.len() - 1];
-    let recoveries = |(x, point): (f64, &stormglass_scenarios::sweep::Point)| Recoveries {
+    let recoveries = |(x, point): (f64, &stormglass_scenarios::studies::sweep::Point)| Recoveries {
         x,
         phases: PHASES.map(|(measure, ..)| point.summary(measure).p50),
         whole: point.summary(Measure::RecoveryTime),

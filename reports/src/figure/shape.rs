@@ -1,9 +1,9 @@
 //! How a line runs: flat, up, down, or with an extreme inside, in a sentence. Points are compared
 //! by their own standard errors.
 
-use stormglass_scenarios::sweep::facts::Measure;
-use stormglass_scenarios::sweep::grid::{GridAxis, Unit};
-use stormglass_scenarios::sweep::statistics::{Measured, Summary};
+use stormglass_scenarios::studies::sweep::facts::Measure;
+use stormglass_scenarios::studies::sweep::grid::{GridAxis, Unit};
+use stormglass_scenarios::studies::sweep::statistics::{Measured, Summary};
 
 use super::lines::middle;
 use crate::plot::quantity;

@@ -8,10 +8,10 @@
 //! `runs`, `samples`, `mean`, `error` (the standard error of the mean), `min`, `p5`, `p50`, `p95`
 //! and `max`. A measure without a sample has no line.
 
-use stormglass_scenarios::sweep::Swept;
-use stormglass_scenarios::sweep::facts::{Measure, SweepFacts};
-use stormglass_scenarios::sweep::grid::{Grid, Unit};
-use stormglass_scenarios::sweep::statistics::Summary;
+use stormglass_scenarios::studies::sweep::Swept;
+use stormglass_scenarios::studies::sweep::facts::{Measure, SweepFacts};
+use stormglass_scenarios::studies::sweep::grid::{Grid, Unit};
+use stormglass_scenarios::studies::sweep::statistics::Summary;
 
 /// A column of `runs.csv`: its name, and what stands in it.
 pub type Column = (&'static str, fn(&SweepFacts) -> String);

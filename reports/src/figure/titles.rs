@@ -1,9 +1,9 @@
 //! Titles of figures with lines: a sentence that is found from the data.
 
 use serde::{Deserialize, Serialize};
-use stormglass_scenarios::sweep::facts::Measure;
-use stormglass_scenarios::sweep::grid::{GridAxis, Unit};
-use stormglass_scenarios::sweep::statistics::Measured;
+use stormglass_scenarios::studies::sweep::facts::Measure;
+use stormglass_scenarios::studies::sweep::grid::{GridAxis, Unit};
+use stormglass_scenarios::studies::sweep::statistics::Measured;
 
 use super::lines::{Series, Shown, middle};
 use super::shape::{differ, measured, sentence};

@@ -2,11 +2,11 @@
 //! with the exact one.
 
 use serde::Serialize;
-use stormglass_scenarios::sweep::Point;
-use stormglass_scenarios::sweep::facts::{Measure, SweepFacts};
-use stormglass_scenarios::sweep::grid::{GridAxis, Unit};
-use stormglass_scenarios::sweep::statistics::{Cubic, Measured, mean};
-use stormglass_scenarios::sweep::work::{Assumptions, Compared, compare, fitted};
+use stormglass_scenarios::studies::sweep::Point;
+use stormglass_scenarios::studies::sweep::facts::{Measure, SweepFacts};
+use stormglass_scenarios::studies::sweep::grid::{GridAxis, Unit};
+use stormglass_scenarios::studies::sweep::statistics::{Cubic, Measured, mean};
+use stormglass_scenarios::studies::sweep::work::{Assumptions, Compared, compare, fitted};
 
 use super::Seen;
 use super::shape::LineShape;

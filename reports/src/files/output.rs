@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{BufWriter, ErrorKind, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
-use stormglass_scenarios::problem::Problem;
+use stormglass_format::problem::Problem;
 
 use super::unwritable;
 use crate::stderr::note;

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use stormglass_engine::model::ids::TaskId;
 use stormglass_scenarios::checkers::finding::Witness;
-use stormglass_scenarios::chronicle::{self, Chronicle, End, TimeSeries};
-use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_scenarios::outcome::recording::{Chronicle, End, TimeSeries};
+use stormglass_scenarios::outcome::{RunOutcome, recording};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
@@ -246,20 +246,20 @@ fn focus(outcome: &RunOutcome) -> Option<[u64; 2]> {
 }
 
 impl Lanes {
-    fn life(&self, life: &chronicle::Life) -> Life {
-        let chronicle::Life { node, incarnation, from, until } = *life;
+    fn life(&self, life: &recording::Life) -> Life {
+        let recording::Life { node, incarnation, from, until } = *life;
         Life { node: self.place(node), life: incarnation, from: micros(from), until: maybe(until) }
     }
 
-    fn band(&self, band: &chronicle::Band) -> Band {
-        let chronicle::Band { fault, node, from, until } = *band;
+    fn band(&self, band: &recording::Band) -> Band {
+        let recording::Band { fault, node, from, until } = *band;
         Band { fault, node: self.place(node), from: micros(from), until: micros(until) }
     }
 
     fn generation(
         &self,
         report: &Report<'_>,
-        generation: &chronicle::GenerationHistory,
+        generation: &recording::GenerationHistory,
     ) -> Generation {
         let of: BTreeMap<_, _> = generation.tasks.iter().copied().collect();
         let place = |task| of.get(&task).map_or(-1, |node| self.place(*node));
@@ -309,11 +309,11 @@ fn recovery(recovery: &stormglass_scenarios::outcome::RecoveryFacts) -> Vec<Reco
     beginnings.zip(&recovery.stages).map(stage).collect()
 }
 
-fn checkpoint(history: &chronicle::CheckpointHistory) -> Checkpoint {
+fn checkpoint(history: &recording::CheckpointHistory) -> Checkpoint {
     let since = |at: Option<Instant>| {
         at.map_or(-1, |at| (at.since(history.triggered).as_nanos() / 1_000) as i64)
     };
-    let part = |part: &chronicle::PartHistory| {
+    let part = |part: &recording::PartHistory| {
         let steps = [part.aligning, part.cut, part.sent, part.uploading, part.acked, part.notified];
         let [aligning, cut, sent, uploading, acked, notified] = steps.map(since);
         let task = i64::from(part.task.0) - 1;

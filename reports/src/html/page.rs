@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use stormglass_scenarios::chronicle::{CheckpointHistory, Chronicle, End};
+use stormglass_scenarios::outcome::recording::{CheckpointHistory, Chronicle, End};
 use stormglass_scenarios::outcome::{
     ComponentFacts, FaultOutcome, LoadFacts, RecoveryFacts, RestartFacts,
 };

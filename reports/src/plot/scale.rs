@@ -1,6 +1,6 @@
 //! Ticks of axes, and numbers with their units.
 
-use stormglass_scenarios::sweep::grid::Unit;
+use stormglass_scenarios::studies::sweep::grid::Unit;
 
 use super::Axis;
 

@@ -1,5 +1,5 @@
 use ab_glyph::{Font, FontRef, OutlineCurve, Point};
-use stormglass_scenarios::sweep::grid::Unit;
+use stormglass_scenarios::studies::sweep::grid::Unit;
 
 use super::*;
 

@@ -1,6 +1,6 @@
 //! Blocks, and what falls into one sign.
 
-use stormglass_scenarios::chronicle::{Bucket, TimeSeries};
+use stormglass_scenarios::outcome::recording::{Bucket, TimeSeries};
 use stormglass_sim::time::Span;
 
 use super::{line, peaks, rates};

@@ -3,10 +3,10 @@
 use std::fmt;
 use std::ops::Deref;
 
+use stormglass_format::problem::suggest;
+use stormglass_format::scenario::Guarantee;
 use stormglass_scenarios::outcome::Verdict;
-use stormglass_scenarios::problem::suggest;
-use stormglass_scenarios::rows::{PublishedRow, RowField, SinkRows, VisibleChange};
-use stormglass_scenarios::scenario::Guarantee;
+use stormglass_scenarios::outcome::rows::{PublishedRow, RowField, SinkRows, VisibleChange};
 use stormglass_sim::hash::fingerprint;
 
 use super::TestRun;

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use clap::Parser;
-use stormglass_scenarios::case::Case;
-use stormglass_scenarios::catalog;
+use stormglass_format::catalog;
+use stormglass_scenarios::failure::case::Case;
 
 use super::REPLAY;
 use crate::cli::{self, Cli, ExitStatus};

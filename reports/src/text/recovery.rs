@@ -1,9 +1,9 @@
 //! Words for restarts and recovery times.
 
+use stormglass_format::scenario::RecoveryMechanism;
 use stormglass_scenarios::outcome::{
     RecoveryFacts, RecoveryTime, RestartFacts, RestartReason, UnknownRecovery,
 };
-use stormglass_scenarios::scenario::RecoveryMechanism;
 
 use crate::words;
 

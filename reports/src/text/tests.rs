@@ -11,22 +11,22 @@ use stormglass_engine::observation::{
     AbortReason, Call, Observation, OperationId, Resource, Suspicion,
 };
 use stormglass_engine::raft::{Index, ReplicaId, Term};
-use stormglass_scenarios::budget::{Destroyed, Proof};
-use stormglass_scenarios::catalog;
+use stormglass_format::budget::{Destroyed, Proof};
+use stormglass_format::catalog;
+use stormglass_format::scenario::{Amount, Role, Scenario, Threshold};
+use stormglass_format::units::Text;
 use stormglass_scenarios::checkers::finding::{
     ClusterFinding as C, Disorder, Finding as F, Invariant, LogEntry, Name, Omission, OutputRow,
     RaftFinding as R, RegisterCall, StateRow, TupleId, UserText, Whose, Witness, Written,
 };
 use stormglass_scenarios::checkers::pending::{Failing, Obstacle, Pending, Standstill, Still};
 use stormglass_scenarios::outcome::{Skipped, Warning, Why};
-use stormglass_scenarios::places::Places;
-use stormglass_scenarios::scenario::{Amount, Role, Scenario, Threshold};
-use stormglass_scenarios::topic::TopicFacts;
-use stormglass_scenarios::topologies::Registry;
-use stormglass_scenarios::units::Text;
+use stormglass_scenarios::run::placement::Places;
+use stormglass_scenarios::run::published_topic::TopicFacts;
 use stormglass_sim::fault::DamageKind;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_topologies::Registry;
 
 use super::{proof, topic};
 use crate::words::Names;
@@ -301,7 +301,7 @@ fn every_finding_has_its_sentence() {
         F::RowsDiffer {
             sink: Name("publish".to_string()),
             file: Name("counts.jsonl".to_string()),
-            difference: stormglass_scenarios::rows::RowDifference {
+            difference: stormglass_scenarios::outcome::rows::RowDifference {
                 missing: vec![("{\"count\":2}".to_string(), 2)],
                 unexpected: vec![("{\"count\":3}".to_string(), 1)],
                 repeated: Vec::new(),

@@ -1,6 +1,6 @@
 //! Where the records of a topic come from, and why readers miss some, or see them twice or late.
 
-use stormglass_scenarios::topic::TopicFacts;
+use stormglass_scenarios::run::published_topic::TopicFacts;
 
 use crate::words::{plural, span};
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use stormglass_engine::observation::{AbortReason, Suspicion};
-use stormglass_scenarios::budget::{Destroyed, Proof, quorum};
+use stormglass_format::budget::{Destroyed, Proof, quorum};
+use stormglass_format::scenario::Role;
 use stormglass_scenarios::checkers::pending::{Failing, Obstacle, Pending, Standstill, Still};
 use stormglass_scenarios::outcome::{RunOutcome, Skipped, Verdict, Warning, Why};
-use stormglass_scenarios::scenario::Role;
 use stormglass_sim::fault::DamageKind;
 
 use crate::words::{Names, count, instant, plural, span};

@@ -1,8 +1,8 @@
 //! The grammar says all there is, and every process has its column.
 
-use stormglass_scenarios::catalog;
-use stormglass_scenarios::places::Places;
-use stormglass_scenarios::scenario::Role;
+use stormglass_format::catalog;
+use stormglass_format::scenario::Role;
+use stormglass_scenarios::run::placement::Places;
 
 use super::{LEGEND, all, head};
 

@@ -7,8 +7,8 @@ use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;
-use stormglass_scenarios::topologies::Registry;
-use stormglass_scenarios::topologies::words::Words;
+use stormglass_topologies::Registry;
+use stormglass_topologies::words::Words;
 
 use crate::program::Folder;
 

@@ -11,10 +11,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use stormglass_scenarios::catalog;
+use stormglass_format::catalog;
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::topologies::Registry;
+use stormglass_topologies::Registry;
 
 use crate::program::Folder;
 

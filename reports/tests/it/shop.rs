@@ -70,10 +70,11 @@ fn the_prelude_has_all_that_the_guide_uses() {
     let words = |text: &str| -> Vec<String> {
         text.split(|c: char| !c.is_alphanumeric() && c != '_').map(String::from).collect()
     };
-    let mut folders = vec![concat!(env!("CARGO_MANIFEST_DIR"), "/../engine/src/api").into()];
+    let engine = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../engine/src");
+    let mut folders = vec![engine.join("api"), engine.join("operators")];
     let mut public = Vec::new();
     while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir::<std::path::PathBuf>(folder).unwrap() {
+        for entry in std::fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();
             let Ok(source) = std::fs::read_to_string(&path) else {
                 folders.push(path);

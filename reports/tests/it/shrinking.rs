@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use stormglass::pinned;
-use stormglass_scenarios::regression::Kept;
-use stormglass_scenarios::topologies::Registry;
+use stormglass_scenarios::failure::regression::Kept;
+use stormglass_topologies::Registry;
 
 use crate::program::{Ended, Folder, broken};
 

@@ -1,8 +1,7 @@
 //! What people write and what a seed draws from it: scenario files, fault plans and inputs.
 //!
 //! The crate promises: a plan is a pure function of scenario and seed, every number has a unit, and
-//! a mistake is answered with its place, the rule and the remedy. Nothing here runs anything: it is
-//! compiled once and optimised little, so that a first build is short.
+//! a mistake is answered with its place, the rule and the remedy. Nothing here runs a cluster.
 //!
 //! The modules, each importing only what stands before it: [`units`], numbers as people write them;
 //! [`problem`], what a mistake is answered with; [`json`], settings as JSON; [`scenario`], what a
@@ -10,8 +9,6 @@
 //! its keys for editors; [`input`], the records; [`rows`], what sinks publish and are expected to;
 //! [`plan`], the faults of one run; [`budget`], which of them must be survived; [`generate`], which
 //! draws a plan for a seed; [`catalog`], the shipped scenarios.
-//!
-//! Use it through `stormglass_scenarios`, which exports all of it.
 
 pub mod budget;
 pub mod catalog;
@@ -25,6 +22,3 @@ pub mod rows;
 pub mod scenario;
 pub mod schema;
 pub mod units;
-
-pub use stormglass_sql as sql;
-pub use stormglass_topologies as topologies;

@@ -48,12 +48,12 @@ use stormglass_engine::cluster::{
     AckingSettings, ChangelogSettings, CheckpointSettings, FlowSettings, MicroBatchSettings,
     ReplaySettings, ReplicationSettings, StoreSettings,
 };
+use stormglass_engine::connectors::cassandra::model::settings::TableSettings;
+use stormglass_engine::connectors::hdfs::name_node::GrowingFileSettings;
+use stormglass_engine::connectors::rabbitmq::model::settings::QueueSettings;
+use stormglass_engine::connectors::receiver;
 use stormglass_engine::coordinator::restart::RestartStrategy;
-use stormglass_engine::queue::settings::QueueSettings;
-use stormglass_engine::recovery::micro_batches::spouts::SpoutKind;
-use stormglass_engine::services::name_node::GrowingFileSettings;
-use stormglass_engine::services::receiver;
-use stormglass_engine::table::settings::TableSettings;
+use stormglass_engine::micro_batches::spouts::SpoutKind;
 use stormglass_engine::wire::settings::WireSettings;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;

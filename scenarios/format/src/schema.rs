@@ -3,10 +3,10 @@
 
 use serde_json::{Value as Json, json};
 use stormglass_sim::settings::{self, Known, Schema, SettingsValue, TreeNode};
+use stormglass_topologies::Registry;
 
 use crate::json as written;
 use crate::scenario::{ClusterSettings, Profile, Scenario};
-use crate::topologies::Registry;
 use crate::units::Between;
 
 /// The JSON schema of a scenario, for editors: with the settings of these topologies.

@@ -10,12 +10,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::changes::{RowKind, ToRetract};
 use stormglass_engine::api::component::{Outcome, Record, Spout, SpoutContext};
-use stormglass_engine::api::event_sourcing::{EVENTS, EventSourced};
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::topology::{ReadRecord, WholeInput};
 use stormglass_engine::api::value::Value;
+use stormglass_engine::operators::changes::{RowKind, ToRetract};
+use stormglass_engine::operators::event_sourcing::{EVENTS, EventSourced};
 use stormglass_sim::hash::fingerprint;
 
 use super::topic::{self, TopicSpout};

@@ -3,12 +3,12 @@
 //! A record is the name of a page. Visitors with small numbers are editors: a page belongs to the
 //! one who visited it last. Some visitors want to know how an editor is doing.
 
-use stormglass_engine::api::bolts::{Enrich, RunningAggregate, Transform};
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::stream::DEFAULT_STREAM;
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
-use stormglass_engine::api::window::COUNT;
+use stormglass_engine::operators::basic::{Enrich, RunningAggregate, Transform};
+use stormglass_engine::operators::window::COUNT;
 
 use super::visits::PageViews;
 

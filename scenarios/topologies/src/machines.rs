@@ -10,7 +10,7 @@ use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::time::WatermarkStrategy;
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
-use stormglass_engine::api::window::{AVERAGE, LATE, Window};
+use stormglass_engine::operators::window::{AVERAGE, LATE, Window};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::Span;
 

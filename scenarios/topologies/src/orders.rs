@@ -16,8 +16,8 @@ use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
-use stormglass_engine::database::publication::ChangeKind;
-use stormglass_engine::database::record::ChangeRecord;
+use stormglass_engine::connectors::postgres::model::publication::ChangeKind;
+use stormglass_engine::connectors::postgres::model::record::ChangeRecord;
 use stormglass_engine::model::ids::Root;
 use stormglass_sim::hash::Mixer;
 

@@ -8,13 +8,13 @@ use std::sync::Arc;
 
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
-use stormglass_engine::api::join::{Join, JoinInput, JoinKind};
-use stormglass_engine::api::pattern::{Pattern, Skip};
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::time::WatermarkStrategy;
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
-use stormglass_engine::api::window::LATE;
+use stormglass_engine::operators::join::{Join, JoinInput, JoinKind};
+use stormglass_engine::operators::pattern::{Pattern, Skip};
+use stormglass_engine::operators::window::LATE;
 use stormglass_sim::time::Span;
 
 use super::visits::Delays;
@@ -148,7 +148,7 @@ pub fn fraud(settings: &ShopEvents) -> TopologyBuilder {
         .skip(Skip::PastLast)
         .sorted();
     let large = Pattern::begin("payment", |event| event.int("amount") >= 500);
-    let same = |event: &stormglass_engine::api::pattern::Candidate<'_>| {
+    let same = |event: &stormglass_engine::operators::pattern::Candidate<'_>| {
         event.taken("payment", "article").next() == Some(event.get("article"))
     };
     let unconfirmed = large.not_followed_by("confirmation", same).within(settings.window).sorted();

@@ -65,7 +65,8 @@ fn every_shipped_row_is_a_flight() {
 #[test]
 fn orders_change_as_rows_of_a_table_do() {
     use std::collections::BTreeSet;
-    use stormglass_engine::database::record::ChangeRecord;
+
+    use stormglass_engine::connectors::postgres::model::record::ChangeRecord;
     use stormglass_engine::model::ids::{Partition, Root};
 
     let (mut there, mut gone, mut last) = (BTreeSet::new(), 0, (0, BTreeSet::new()));

@@ -12,7 +12,7 @@ use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::time::{Timer, WatermarkStrategy};
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
-use stormglass_engine::api::window::{COUNT, DISTINCT, LATE, SUM, Window};
+use stormglass_engine::operators::window::{COUNT, DISTINCT, LATE, SUM, Window};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::Span;
 

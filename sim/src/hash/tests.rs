@@ -1,6 +1,7 @@
-use super::*;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
+
+use super::*;
 
 #[test]
 fn golden_vectors_are_pinned() {

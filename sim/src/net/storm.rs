@@ -4,6 +4,7 @@
 //! of their own: a weather neither uses up draws nor moves those of any other packet, and of two
 //! weathers on one link neither changes what the other does.
 
+use super::card::through;
 use crate::chance::Draws;
 use crate::fault::{ArmedId, Links, Weather};
 use crate::net::{
@@ -12,8 +13,6 @@ use crate::net::{
 };
 use crate::node::MachineId;
 use crate::time::{Instant, Span};
-
-use super::card::through;
 
 const MILLION: u32 = 1_000_000;
 

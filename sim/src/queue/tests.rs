@@ -1,6 +1,8 @@
-use super::*;
 use alloc::collections::BTreeMap;
+
 use proptest::prelude::*;
+
+use super::*;
 
 #[derive(Clone, Debug)]
 enum Act {

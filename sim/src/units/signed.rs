@@ -3,9 +3,8 @@
 use alloc::format;
 use alloc::string::String;
 
-use crate::time::Span;
-
 use super::{Share, Text, UnitError};
+use crate::time::Span;
 
 /// How much faster than true time a clock runs, in millionths; below zero is slower.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -14,13 +14,14 @@ mod bank;
 
 use std::fmt::Write;
 
-use self::bank::{Bank, CLIENT, Guards, PEER, SERVER};
 use stormglass_sim::fault::{ArmedId, DiskFailure, Fault, PowerLoss};
 use stormglass_sim::machine::{DiskSpec, MachineSpec};
 use stormglass_sim::net::NetworkSpec;
 use stormglass_sim::node::MachineId;
 use stormglass_sim::time::Span;
 use stormglass_sim::world::World;
+
+use self::bank::{Bank, CLIENT, Guards, PEER, SERVER};
 
 const SEEDS: u64 = 20;
 const DISK: MachineId = SERVER.machine;

@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex};
 
 use stormglass::words::{Names, instant};
 use stormglass_scenarios::outcome::Verdict;
-use stormglass_scenarios::places::Places;
 use stormglass_scenarios::run::Setup;
+use stormglass_scenarios::run::placement::Places;
 
 use super::{Feature, GeneratedJob};
 

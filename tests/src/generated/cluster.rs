@@ -1,7 +1,7 @@
 //! The dimensions of the cluster that every job is crossed with.
 
 use stormglass_engine::api::topology::{Component, ComponentKind};
-use stormglass_scenarios::problem::Problem;
+use stormglass_format::problem::Problem;
 
 use super::{Alternative, Draft};
 

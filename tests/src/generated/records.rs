@@ -1,9 +1,9 @@
 //! The input of generated topologies and queries: events with a key, a value and a time.
 
 use stormglass_engine::model::ids::Root;
-use stormglass_scenarios::topologies::Registry;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
+use stormglass_topologies::Registry;
 
 use super::Draft;
 

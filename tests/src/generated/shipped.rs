@@ -63,7 +63,7 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
 
 #[cfg(test)]
 mod tests {
-    use stormglass_scenarios::topologies::Registry;
+    use stormglass_topologies::Registry;
 
     #[test]
     fn every_shipped_topology_is_listed() {

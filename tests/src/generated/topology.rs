@@ -1,15 +1,15 @@
 //! Random topologies in Rust. The scenario lists their components under `topology.settings`, so
 //! that a failure can be read, made smaller by hand, and kept as a test.
 
-use stormglass_engine::api::bolts::{Enrich, RunningAggregate, Transform};
 use stormglass_engine::api::builder::{ComponentBuilder, TopologyBuilder};
-use stormglass_engine::api::join::{Join, JoinInput, JoinKind};
-use stormglass_engine::api::pattern::Pattern;
 use stormglass_engine::api::stream::DEFAULT_STREAM;
 use stormglass_engine::api::time::WatermarkStrategy;
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::{Value, fingerprint};
-use stormglass_engine::api::window::{COUNT, LATE, SUM, SessionGap, Window};
+use stormglass_engine::operators::basic::{Enrich, RunningAggregate, Transform};
+use stormglass_engine::operators::join::{Join, JoinInput, JoinKind};
+use stormglass_engine::operators::pattern::Pattern;
+use stormglass_engine::operators::window::{COUNT, LATE, SUM, SessionGap, Window};
 use stormglass_sim::time::Span;
 
 use super::Draft;
@@ -149,7 +149,7 @@ fn rekeyed(tuple: &Tuple<'_>, by: i64) -> Vec<Value> {
     [(key + value + by) % 5, value, time].map(Value::Int).into()
 }
 
-fn sum(window: Window) -> stormglass_engine::api::window::WindowBolt {
+fn sum(window: Window) -> stormglass_engine::operators::window::WindowBolt {
     window.aggregate(KEY, "time", ("value", SUM))
 }
 

@@ -6,10 +6,12 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use stormglass_engine::queue::messages::{
+use stormglass_engine::connectors::rabbitmq::model::messages::{
     ConsumerId, DeathReason, DeliveryTag, MessageProperties, Queue, QueueDelivery, QueueEvent,
 };
-use stormglass_engine::queue::settings::{QueueKind, QueueOverflow, QueueSettings};
+use stormglass_engine::connectors::rabbitmq::model::settings::{
+    QueueKind, QueueOverflow, QueueSettings,
+};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::{Size, Text};
 

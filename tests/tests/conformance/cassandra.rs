@@ -5,7 +5,7 @@
 //! refused statement is equal whatever its text.
 
 use serde_json::{Value, json};
-use stormglass_engine::table::replica::TableReplica;
+use stormglass_engine::connectors::cassandra::model::replica::TableReplica;
 
 use crate::{Outcome, first_difference};
 

@@ -5,10 +5,9 @@
 //! done (`input`) and what was seen (`output`).
 
 use std::collections::BTreeMap;
-use std::env;
-use std::fs;
 use std::panic::catch_unwind;
 use std::path::{Path, PathBuf};
+use std::{env, fs};
 
 use serde_json::Value;
 

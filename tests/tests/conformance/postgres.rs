@@ -6,9 +6,9 @@
 
 use serde_json::Value;
 use stormglass_engine::api::value;
-use stormglass_engine::database::changes::{ChangeEvent, ChangeReader, OldRow};
-use stormglass_engine::database::publication::ChangeKind;
-use stormglass_engine::database::transactions::DatabaseError;
+use stormglass_engine::connectors::postgres::model::changes::{ChangeEvent, ChangeReader, OldRow};
+use stormglass_engine::connectors::postgres::model::publication::ChangeKind;
+use stormglass_engine::connectors::postgres::model::transactions::DatabaseError;
 
 use crate::Outcome;
 

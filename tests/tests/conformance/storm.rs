@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value as Json, json};
+use stormglass_engine::acker::pending::PendingRecords;
+use stormglass_engine::acker::{Acker, TreeVerdict};
 use stormglass_engine::model::ids::{Partition, Root};
-use stormglass_engine::recovery::stateful_bolts::acking::pending::PendingRecords;
-use stormglass_engine::recovery::stateful_bolts::acking::{Acker, TreeVerdict};
 
 use crate::{Outcome, first_difference};
 

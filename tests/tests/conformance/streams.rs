@@ -11,11 +11,13 @@ use serde_json::{Value as Json, json};
 use smol_str::SmolStr;
 use stormglass_engine::api::harness::HarnessSnapshot;
 use stormglass_engine::api::value::Value;
-use stormglass_engine::topic::broker::Topics;
-use stormglass_engine::topic::log::Isolation;
-use stormglass_engine::topic::producer::{OutgoingRecord, TopicProducer};
-use stormglass_engine::topic::record::{TopicPartition, TopicRecord};
-use stormglass_engine::topic::settings::{BrokerSettings, ProducerSettings, TopicSettings};
+use stormglass_engine::connectors::kafka::model::broker::Topics;
+use stormglass_engine::connectors::kafka::model::log::Isolation;
+use stormglass_engine::connectors::kafka::model::producer::{OutgoingRecord, TopicProducer};
+use stormglass_engine::connectors::kafka::model::record::{TopicPartition, TopicRecord};
+use stormglass_engine::connectors::kafka::model::settings::{
+    BrokerSettings, ProducerSettings, TopicSettings,
+};
 use stormglass_sim::time::Span;
 
 use crate::{Outcome, first_difference};

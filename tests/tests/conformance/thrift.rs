@@ -5,9 +5,9 @@
 use std::fmt::Write;
 
 use serde_json::Value as Json;
-use stormglass_engine::thrift::binary::BinaryProtocol;
-use stormglass_engine::thrift::compact::CompactProtocol;
-use stormglass_engine::thrift::{ThriftMessage, ThriftMessageKind, ThriftProtocol};
+use stormglass_engine::wire::thrift::binary::BinaryProtocol;
+use stormglass_engine::wire::thrift::compact::CompactProtocol;
+use stormglass_engine::wire::thrift::{ThriftMessage, ThriftMessageKind, ThriftProtocol};
 
 use crate::Outcome;
 

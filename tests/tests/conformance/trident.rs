@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value as Json, json};
+use stormglass_engine::micro_batches::batch_table::{BatchRow, BatchTable, TableKind};
 use stormglass_engine::model::ids::Txid;
-use stormglass_engine::recovery::micro_batches::table::{BatchRow, BatchTable, TableKind};
 
 use crate::{Outcome, first_difference};
 

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use stormglass_format::plan::Plan;
+use stormglass_format::scenario::{ActionKind, Scenario};
 use stormglass_scenarios::outcome::Verdict;
-use stormglass_scenarios::plan::Plan;
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::{ActionKind, Scenario};
-use stormglass_scenarios::topologies::Registry;
+use stormglass_topologies::Registry;
 
 /// Ways to write an action. A new one asks for its own here.
 fn written(kind: ActionKind) -> &'static [&'static str] {

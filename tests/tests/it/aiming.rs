@@ -8,20 +8,20 @@ use std::sync::Arc;
 use stormglass_engine::model::ids::{CheckpointId, TaskId};
 use stormglass_engine::node::Node;
 use stormglass_engine::observation::Observation;
-use stormglass_scenarios::catalog;
-use stormglass_scenarios::generate::{Need, aimed};
-use stormglass_scenarios::outcome::{FaultOutcome, RunOutcome};
-use stormglass_scenarios::places::Places;
-use stormglass_scenarios::plan::Plan;
-use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::{
+use stormglass_format::catalog;
+use stormglass_format::generate::{Need, aimed};
+use stormglass_format::plan::Plan;
+use stormglass_format::scenario::{
     ActionSpec, FaultSpec, Phase, ProtocolKind, ProtocolRole, Scenario,
 };
-use stormglass_scenarios::topologies::Registry;
+use stormglass_scenarios::outcome::{FaultOutcome, RunOutcome};
+use stormglass_scenarios::run::Setup;
+use stormglass_scenarios::run::placement::Places;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Span;
 use stormglass_sim::watch::{Stamp, Watch, Watcher};
 use stormglass_tests::runs::{assert_holds, setup};
+use stormglass_topologies::Registry;
 
 /// Word counts with three coordinators, and what is done to them.
 fn scenario(faults: &str) -> Arc<Scenario> {
@@ -222,7 +222,7 @@ fn what_comes_after_something_waits_for_it() {
 fn every_aim_can_be_taken() {
     let calm = scenario("");
     let pause = || {
-        let lasting = stormglass_scenarios::units::Between::just(Span::millis(20));
+        let lasting = stormglass_format::units::Between::just(Span::millis(20));
         ActionSpec::Pause { lasting }
     };
     let mut pairs = 0;
@@ -230,7 +230,7 @@ fn every_aim_can_be_taken() {
         let aims = ProtocolRole::ALL.iter().filter_map(|part| aimed(phase, *part));
         let mut all = (*calm).clone();
         for ((mut when, target), nth) in aims.zip(1..) {
-            when.nth = stormglass_scenarios::units::Between::just(nth);
+            when.nth = stormglass_format::units::Between::just(nth);
             all.faults.push(FaultSpec::once(when, pause(), target));
         }
         all.check().unwrap_or_else(|problem| panic!("{phase}: {problem}"));

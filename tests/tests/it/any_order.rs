@@ -7,12 +7,12 @@ use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::checkers::finding::Finding;
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::topologies::Registry;
-use stormglass_scenarios::topologies::words::{COUNT, Count, Words};
 use stormglass_tests::runs::{assert_holds, setup_with};
+use stormglass_topologies::Registry;
+use stormglass_topologies::words::{COUNT, Count, Words};
 
 /// Emits each word with the partition that it came from, until it has come three times. The rest
 /// depends on which partition is read first.

@@ -1,7 +1,7 @@
 //! Checkpoints that block no channel: less is claimed, and the run shows how much less.
 
 use stormglass_engine::planted::PlantedBug;
-use stormglass_scenarios::catalog;
+use stormglass_format::catalog;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 

@@ -11,18 +11,18 @@ use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;
-use stormglass_scenarios::catalog;
+use stormglass_format::catalog;
+use stormglass_format::scenario::{
+    ActionSpec, EventKind, FaultSpec, On, Scenario, Target, Time, TriggerEvent,
+};
+use stormglass_format::units::{Bandwidth, Between, Share};
 use stormglass_scenarios::checkers::finding::{Finding, Name, Subject};
 use stormglass_scenarios::outcome::{RunOutcome, Unjudged};
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::{
-    ActionSpec, EventKind, FaultSpec, On, Scenario, Target, Time, TriggerEvent,
-};
-use stormglass_scenarios::topologies::Registry;
-use stormglass_scenarios::topologies::words::Words;
-use stormglass_scenarios::units::{Bandwidth, Between, Share};
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup, setup_with, short};
+use stormglass_topologies::Registry;
+use stormglass_topologies::words::Words;
 
 /// Runs the flights through the catalog's storm with a file of one's own in their place.
 fn run_file(text: &str) -> Result<RunOutcome, String> {

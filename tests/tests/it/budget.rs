@@ -3,17 +3,17 @@
 
 use std::sync::Arc;
 
-use stormglass_scenarios::budget::Proof;
-use stormglass_scenarios::catalog;
+use stormglass_format::budget::Proof;
+use stormglass_format::catalog;
+use stormglass_format::plan::{Plan, PlannedAction, PlannedFault, Trigger, VERSION};
+use stormglass_format::scenario::{Awaited, EventKind, Role, Scenario, Target, TriggerEvent};
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Unjudged, Why};
-use stormglass_scenarios::plan::{Plan, PlannedAction, PlannedFault, Trigger, VERSION};
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::{Awaited, EventKind, Role, Scenario, Target, TriggerEvent};
-use stormglass_scenarios::topologies::Registry;
 use stormglass_sim::fault::DamageKind;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_tests::runs::assert_holds;
+use stormglass_topologies::Registry;
 
 fn scenario(cluster: &str) -> Arc<Scenario> {
     let text = format!(

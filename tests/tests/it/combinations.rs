@@ -5,10 +5,10 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use stormglass_engine::planted::PlantedBug;
-use stormglass_scenarios::catalog;
+use stormglass_format::catalog;
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::Scenario;
 use stormglass_tests::generated::campaign::{Unheld, judge};
 use stormglass_tests::generated::registry;
 use stormglass_tests::runs::{assert_holds, scenario, setup};

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use stormglass_engine::planted::PlantedBug;
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::{RunOutcome, Verdict, Why};
-use stormglass_scenarios::scenario::Scenario;
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::checkers::finding::Invariant;
-use stormglass_scenarios::scenario::Scenario;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
 /// The database and the copy crash, and each change counts once.

@@ -8,8 +8,8 @@
 use std::fmt::Write as _;
 use std::process::Command;
 
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::run::{Run, Setup};
-use stormglass_scenarios::scenario::Scenario;
 use stormglass_sim::time::Instant;
 use stormglass_tests::parting::parting;
 use stormglass_tests::runs::{assert_holds, scenario, setup, short};

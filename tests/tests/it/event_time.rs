@@ -9,15 +9,15 @@ use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::time::{TimeDomain, Timer, WatermarkStrategy};
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
-use stormglass_engine::api::window::{COLLECT, COUNT, Window};
+use stormglass_engine::operators::window::{COLLECT, COUNT, Window};
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::Verdict;
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::topologies::Registry;
-use stormglass_scenarios::topologies::visits::PageViews;
-use stormglass_scenarios::topologies::words::Words;
 use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup, setup_with};
+use stormglass_topologies::Registry;
+use stormglass_topologies::visits::PageViews;
+use stormglass_topologies::words::Words;
 
 /// In Flink event time is no part of checkpoints: after a restart, closed windows open again for
 /// records that are late. Ours do that only if they are to, and each one is listed.

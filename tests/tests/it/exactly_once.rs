@@ -1,17 +1,18 @@
 //! The laws of the judges, over seeds, planted bugs, triggers, and bolts that fail.
 
 use stormglass_engine::observation::Observation;
-use stormglass_scenarios::bugs::Checker;
-use stormglass_scenarios::bugs::hunt::{CleanRuns, HuntResult};
-use stormglass_scenarios::case::Case;
+use stormglass_format::catalog;
+use stormglass_format::scenario::{FaultSpec, Scenario};
 use stormglass_scenarios::checkers::finding::{Finding, Invariant, Name, Subject};
+use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict, Why};
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::{FaultSpec, Scenario};
-use stormglass_scenarios::topologies::Registry;
-use stormglass_scenarios::{bugs, catalog};
+use stormglass_scenarios::studies::planted_bugs;
+use stormglass_scenarios::studies::planted_bugs::Checker;
+use stormglass_scenarios::studies::planted_bugs::hunt::{CleanRuns, HuntResult};
 use stormglass_sim::time::Instant;
 use stormglass_tests::runs::{assert_holds, scenario, setup, short};
+use stormglass_topologies::Registry;
 
 const NAMES: [&str; 3] = ["flight-delays", "word-count", "reference"];
 
@@ -135,7 +136,7 @@ const REACHED_AT: &[(&str, u64)] = &[
 #[test]
 fn every_planted_bug_is_caught_by_the_checker_that_should() {
     let (mut clean, mut wrong) = (CleanRuns::default(), Vec::new());
-    for (number, bug) in bugs::ALL.iter().enumerate() {
+    for (number, bug) in planted_bugs::ALL.iter().enumerate() {
         let known = REACHED_AT.iter().find(|(name, _)| *name == bug.name);
         let from = known.map_or(0, |(_, seed)| *seed);
         let seeds = from..if bug.harmless.is_some() { from + 2 } else { 300 };
@@ -164,8 +165,8 @@ fn every_planted_bug_is_caught_by_the_checker_that_should() {
 }
 
 /// What is said of a catch can be seen again, and its case ends the same to the byte.
-fn assert_replays(bug: &bugs::Bug, seed: u64, by: &str) {
-    let bugs::Plant::Bug(planted) = bug.plant else { return };
+fn assert_replays(bug: &planted_bugs::Bug, seed: u64, by: &str) {
+    let planted_bugs::Plant::Bug(planted) = bug.plant else { return };
     let scenario = std::sync::Arc::new(catalog::load(bug.scenario, bug.settings).unwrap());
     let planted = Setup { bugs: vec![planted], ..setup(&scenario, seed) };
     let scenario = planted.scenario.clone();
@@ -211,7 +212,7 @@ fn a_trigger_is_exact_and_a_case_repeats_it() {
         assert_eq!(Some(resolved.at), first.faults[0].at);
         assert!(resolved.observation.is_some() && resolved.target.starts_with("worker-"));
         let case = first.plan.to_json();
-        let plan = stormglass_scenarios::plan::Plan::from_json(&case, "case.json").unwrap();
+        let plan = stormglass_format::plan::Plan::from_json(&case, "case.json").unwrap();
         assert_eq!(plan, first.plan);
         let registry = Registry::default();
         let again = Setup::with_plan(&scenario, &registry, &catalog::file, plan).unwrap().run();
@@ -278,10 +279,10 @@ mod own {
     use stormglass_engine::api::component::{Bolt, BoltContext, ComponentError, Outcome};
     use stormglass_engine::api::stream::Declarer;
     use stormglass_engine::api::tuple::Tuple;
-    use stormglass_scenarios::scenario::InputSource;
-    use stormglass_scenarios::topologies::words::Words;
-    use stormglass_scenarios::units::{Rate, Text};
+    use stormglass_format::scenario::InputSource;
+    use stormglass_format::units::{Rate, Text};
     use stormglass_tests::runs::setup_with;
+    use stormglass_topologies::words::Words;
 
     use super::*;
 

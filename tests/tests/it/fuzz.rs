@@ -8,16 +8,16 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use stormglass_scenarios::case::Case;
-use stormglass_scenarios::catalog;
+use stormglass_format::catalog;
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::checkers::finding::Finding;
+use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::{Run, Setup};
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::topologies::Registry;
 use stormglass_sim::settings::{SettingsTree, SettingsValue, TreeNode};
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{draw, numbers, setup, short};
+use stormglass_topologies::Registry;
 
 /// A run that has come so far without an end is left alone: it is valid, and only large.
 const EVENTS: u64 = 300_000;

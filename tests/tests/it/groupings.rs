@@ -11,11 +11,11 @@ use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::TaskId;
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::topologies::Registry;
-use stormglass_scenarios::topologies::words::{Count, Words};
+use stormglass_format::scenario::Scenario;
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, setup_with};
+use stormglass_topologies::Registry;
+use stormglass_topologies::words::{Count, Words};
 
 /// Passes words on with the task that does: what is published tells the ways.
 #[derive(Clone, Debug)]

@@ -1,6 +1,6 @@
 //! Spouts read files to which writers append.
 
-use stormglass_scenarios::catalog;
+use stormglass_format::catalog;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
 /// Writers lose their leases, the name node and a store crash: each record counts once.

@@ -6,20 +6,20 @@
 use std::sync::Arc;
 
 use stormglass_engine::observation::Observation;
+use stormglass_format::catalog;
+use stormglass_format::scenario::{Action, FaultSpec, Target, Time};
+use stormglass_format::units::{Between, Share};
 use stormglass_scenarios::campaign::Next;
-use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::{Action, FaultSpec, Target, Time};
-use stormglass_scenarios::sweep::facts::{Measure, SweepFacts};
-use stormglass_scenarios::sweep::grid::{Grid, GridAxis};
-use stormglass_scenarios::sweep::statistics::mean;
-use stormglass_scenarios::sweep::work::{Assumptions, compare, fitted};
-use stormglass_scenarios::sweep::{Sweep, Swept};
-use stormglass_scenarios::topologies::Registry;
-use stormglass_scenarios::units::{Between, Share};
+use stormglass_scenarios::studies::sweep::facts::{Measure, SweepFacts};
+use stormglass_scenarios::studies::sweep::grid::{Grid, GridAxis};
+use stormglass_scenarios::studies::sweep::statistics::mean;
+use stormglass_scenarios::studies::sweep::work::{Assumptions, compare, fitted};
+use stormglass_scenarios::studies::sweep::{Sweep, Swept};
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_topologies::Registry;
 
 /// Of the scenario, in seconds: what a checkpoint costs, the mean time between failures, what a
 /// restart takes besides a fifth of a millisecond.

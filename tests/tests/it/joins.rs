@@ -2,15 +2,15 @@
 
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
-use stormglass_engine::api::pattern::Pattern;
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;
+use stormglass_engine::operators::pattern::Pattern;
 use stormglass_scenarios::outcome::Verdict;
-use stormglass_scenarios::topologies::Registry;
-use stormglass_scenarios::topologies::visits::PageViews;
 use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup, setup_with};
+use stormglass_topologies::Registry;
+use stormglass_topologies::visits::PageViews;
 
 /// Joined tuples and partial matches are ordinary state: every mechanism that restores state
 /// exactly restores them.

@@ -9,13 +9,13 @@ use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::time::Timer;
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::{RunOutcome, Why};
 use stormglass_scenarios::run::Run;
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::topologies::Registry;
-use stormglass_scenarios::topologies::words::Words;
 use stormglass_sim::time::Instant;
 use stormglass_tests::runs::{assert_holds, scenario, setup, setup_with};
+use stormglass_topologies::Registry;
+use stormglass_topologies::words::Words;
 
 const TEXT: ValueState = ValueState::new(0, "text");
 

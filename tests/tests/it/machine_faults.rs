@@ -2,10 +2,10 @@
 //! every law holds, and what was missing comes.
 
 use stormglass_engine::names::{Probe, Site};
+use stormglass_format::scenario::{Role, Scenario};
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_scenarios::places::Places;
 use stormglass_scenarios::run::Run;
-use stormglass_scenarios::scenario::{Role, Scenario};
+use stormglass_scenarios::run::placement::Places;
 use stormglass_sim::fault::{ClockStep, Fault, Thaw};
 use stormglass_sim::machine::Domain;
 use stormglass_sim::node::{Name, NodeId};

@@ -1,7 +1,7 @@
 //! What a run holds does not grow with what has gone through it.
 
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::run::Run;
-use stormglass_scenarios::scenario::Scenario;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_tests::runs::{scenario, setup};
 

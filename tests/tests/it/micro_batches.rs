@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stormglass_engine::planted::PlantedBug;
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::checkers::finding::Invariant;
-use stormglass_scenarios::scenario::Scenario;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
 /// Workers crash when sums were written, before the checkpoint is complete.

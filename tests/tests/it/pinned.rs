@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use stormglass::pinned;
-use stormglass_scenarios::topologies::Registry;
+use stormglass_topologies::Registry;
 
 #[test]
 fn every_pinned_case_is_kept() {

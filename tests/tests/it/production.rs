@@ -6,8 +6,8 @@
 
 use std::ops::Range;
 
-use stormglass_scenarios::bugs;
 use stormglass_scenarios::outcome::{Verdict, Why};
+use stormglass_scenarios::studies::planted_bugs;
 use stormglass_tests::production::scenario;
 use stormglass_tests::runs::{numbers, setup};
 
@@ -47,7 +47,7 @@ fn a_planted_bug_is_found_after_a_crash() {
     let (mut restored, mut broken) = (0, 0);
     for number in scenarios(2..4) {
         let mut setup = setup(&scenario(number, (5, 90), crash), number);
-        setup.bugs = vec![bugs::bug("restore-one-too-far").expect("it is planted")];
+        setup.bugs = vec![planted_bugs::bug("restore-one-too-far").expect("it is planted")];
         let outcome = setup.run();
         if outcome.restored_checkpoints() > 0 {
             restored += 1;

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use stormglass_scenarios::catalog;
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::topologies::Registry;
+use stormglass_format::catalog;
+use stormglass_format::scenario::Scenario;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_topologies::Registry;
 
 /// Records come back from dead readers and a dead broker: none is lost, some count twice.
 #[test]

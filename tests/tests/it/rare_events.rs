@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_engine::planted::RareEvent;
-use stormglass_scenarios::catalog;
+use stormglass_format::catalog;
+use stormglass_format::plan::Plan;
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_scenarios::plan::Plan;
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::topologies::Registry;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_topologies::Registry;
 
 fn with(settings: &[&str]) -> Arc<Scenario> {
     let short = ["input.words.count=8000", "cluster.coordinators=3", "checkpoint.interval=300ms"];

@@ -3,12 +3,12 @@
 
 use std::sync::Arc;
 
-use stormglass_scenarios::catalog;
+use stormglass_format::catalog;
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::{RunOutcome, Verdict};
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::topologies::Registry;
+use stormglass_topologies::Registry;
 
 /// Word count for 20 s with these faults.
 fn run(faults: &str) -> RunOutcome {

@@ -8,12 +8,12 @@ use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::checkers::finding::Finding;
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::topologies::Registry;
-use stormglass_scenarios::topologies::words::Words;
 use stormglass_tests::runs::{assert_holds, setup_with};
+use stormglass_topologies::Registry;
+use stormglass_topologies::words::Words;
 
 /// Counts all words that it has seen, where it should not.
 #[derive(Clone, Debug)]

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use stormglass_scenarios::bugs;
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::checkers::finding::{Invariant, Violation};
 use stormglass_scenarios::outcome::{RunOutcome, Why};
-use stormglass_scenarios::scenario::Scenario;
+use stormglass_scenarios::studies::planted_bugs;
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, setup};
 
@@ -224,7 +224,7 @@ fn a_slow_store_excuses_no_bug() {
     let text = format!("name = \"slow\"\ntopology.name = \"word-count\"\n{text}");
     let scenario = Scenario::parse(&text, "slow.toml").unwrap_or_else(|p| panic!("{p}"));
     let mut setup = setup(&Arc::new(scenario), 0);
-    setup.bugs = vec![bugs::bug("notify-precondition").expect("it is planted")];
+    setup.bugs = vec![planted_bugs::bug("notify-precondition").expect("it is planted")];
     let outcome = setup.run();
     let broken = outcome.violations().iter().map(Violation::invariant);
     assert_eq!(broken.collect::<Vec<_>>(), [Invariant::Progress], "{:#?}", outcome.verdict);

@@ -4,13 +4,13 @@
 use std::sync::Arc;
 
 use stormglass_engine::planted::PlantedBug;
-use stormglass_scenarios::catalog;
+use stormglass_format::catalog;
+use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::run::savepoint::{Savepoint, halfway};
 use stormglass_scenarios::run::{Run, Setup};
-use stormglass_scenarios::savepoint::{Savepoint, halfway};
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::topologies::Registry;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_topologies::Registry;
 
 const SIZE: &str = "input.words.count=8000";
 

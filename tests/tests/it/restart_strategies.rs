@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use stormglass_engine::observation::{AbortReason, Observation, Suspicion};
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::checkers::finding::Witness;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Unjudged, Verdict, Why};
-use stormglass_scenarios::scenario::Scenario;
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 

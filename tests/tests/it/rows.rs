@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use stormglass_format::scenario::{Guarantee, Scenario};
+use stormglass_scenarios::outcome::rows::{FIRST_ROWS, RowRecording, SinkRows};
 use stormglass_scenarios::outcome::{RunOutcome, Verdict};
-use stormglass_scenarios::rows::{FIRST_ROWS, RowRecording, SinkRows};
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::{Guarantee, Scenario};
 use stormglass_tests::generated::GeneratedJob;
 use stormglass_tests::runs::{assert_holds, numbers, scenario, setup};
 

@@ -2,20 +2,22 @@
 
 use std::sync::Arc;
 
+use stormglass_format::catalog;
+use stormglass_format::plan::{Fork, Trigger};
+use stormglass_format::scenario::{EventKind, On, Role, Scenario, TriggerEvent};
 use stormglass_scenarios::campaign::Next;
-use stormglass_scenarios::case::Case;
 use stormglass_scenarios::checkers::finding::Invariant;
+use stormglass_scenarios::failure::case::Case;
+use stormglass_scenarios::failure::regression;
+use stormglass_scenarios::failure::regression::Kept;
+use stormglass_scenarios::failure::shrink::{Budget, Shrunk, shrink};
+use stormglass_scenarios::failure::signature::Signature;
 use stormglass_scenarios::outcome::Why;
-use stormglass_scenarios::plan::{Fork, Trigger};
-use stormglass_scenarios::regression::{self, Kept};
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::{EventKind, On, Role, Scenario, TriggerEvent};
-use stormglass_scenarios::shrink::{Budget, Shrunk, shrink};
-use stormglass_scenarios::signature::Signature;
-use stormglass_scenarios::topologies::Registry;
-use stormglass_scenarios::{bugs, catalog};
+use stormglass_scenarios::studies::planted_bugs;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_tests::runs::{scenario, setup};
+use stormglass_topologies::Registry;
 
 /// The first failure of a scenario with a planted bug, by what it is known, and its case.
 fn failure(name: &str, bug: &str) -> (Signature, Case) {
@@ -25,7 +27,7 @@ fn failure(name: &str, bug: &str) -> (Signature, Case) {
 fn failure_of(scenario: &Arc<Scenario>, bug: &str) -> (Signature, Case) {
     for seed in 0..100 {
         let mut setup = setup(scenario, seed);
-        setup.bugs = vec![bugs::bug(bug).expect("a planted bug")];
+        setup.bugs = vec![planted_bugs::bug(bug).expect("a planted bug")];
         let outcome = setup.run();
         if let Some(signature) = Signature::of(&outcome) {
             return (signature, Case::new(scenario, &outcome).expect("it has a text"));
@@ -119,7 +121,8 @@ fn a_fork_that_does_not_matter_is_left_out() {
     let forked = (1..100).find_map(|n| {
         let mut plan = case.plan.by_triggers();
         plan.forks.push(Fork { at: Instant::ZERO + Span::millis(1), n });
-        let (registry, bugs) = (Registry::default(), vec![bugs::bug("zombie-accepted").ok()?]);
+        let (registry, bugs) =
+            (Registry::default(), vec![planted_bugs::bug("zombie-accepted").ok()?]);
         let setup = Setup::with_plan(&scenario, &registry, &catalog::file, plan).ok()?;
         let outcome = Setup { bugs, ..setup }.run();
         let alike = outcome.violations().first()?.invariant().name() == signature.law;

@@ -1,6 +1,6 @@
 //! Sinks of every kind, and the cliff of transactions that time out.
 
-use stormglass_scenarios::budget::Proof;
+use stormglass_format::budget::Proof;
 use stormglass_scenarios::checkers::finding::{Finding, Invariant};
 use stormglass_scenarios::outcome::{RunOutcome, Verdict, Why};
 use stormglass_sim::time::Span;

@@ -3,14 +3,14 @@
 use std::borrow::Cow;
 
 use serde_json::{Value as Json, json};
-use stormglass_engine::api::changes::ToUpsert;
 use stormglass_engine::api::harness::TopologyHarness;
 use stormglass_engine::api::value::Value;
-use stormglass_scenarios::rows::RowRecording;
+use stormglass_engine::operators::changes::ToUpsert;
+use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::topologies::Registry;
 use stormglass_sql::SqlPlan;
 use stormglass_tests::runs::{assert_holds, scenario};
+use stormglass_topologies::Registry;
 
 /// The tables of NEXMark, as they were recorded with Flink.
 const TABLES: &str = "

@@ -4,12 +4,12 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use stormglass_engine::api::value::Value;
-use stormglass_scenarios::rows::RowRecording;
+use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::topologies::Registry;
 use stormglass_sql::{GivenTable, SqlPlan, select};
 use stormglass_tests::runs::assert_holds;
+use stormglass_topologies::Registry;
 
 /// The table that a script publishes for these records, with `;` between records and rows.
 fn published(script: &str, records: &str, partitions: u16) -> String {

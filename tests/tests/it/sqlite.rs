@@ -16,13 +16,13 @@ use rusqlite::Connection;
 use rusqlite::types::ValueRef;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::planted::PlantedBug;
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::Verdict;
-use stormglass_scenarios::rows::RowRecording;
+use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::topologies::Registry;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_tests::runs::numbers;
+use stormglass_topologies::Registry;
 
 mod queries;
 mod tables;

@@ -1,7 +1,7 @@
 //! Storm's commit of stateful bolts is at least once: it shows duplicates under crashes, and no
 //! loss; undisturbed it shows neither.
 
-use stormglass_scenarios::scenario::Scenario;
+use stormglass_format::scenario::Scenario;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
 #[test]

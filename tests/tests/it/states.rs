@@ -11,14 +11,14 @@ use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
-use stormglass_scenarios::catalog;
+use stormglass_format::catalog;
+use stormglass_format::scenario::{InputSource, Scenario};
+use stormglass_format::units::{Rate, Text};
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::{InputSource, Scenario};
-use stormglass_scenarios::topologies::Registry;
-use stormglass_scenarios::topologies::words::Words;
-use stormglass_scenarios::units::{Rate, Text};
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, setup};
+use stormglass_topologies::Registry;
+use stormglass_topologies::words::Words;
 
 #[test]
 fn every_kind_of_state_survives_crashes() {

@@ -9,12 +9,12 @@ use stormglass_engine::api::component::{Bolt, BoltContext, Outcome, Record, Spou
 use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict, Why};
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::topologies::Registry;
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, setup};
+use stormglass_topologies::Registry;
 
 /// Accounts, of which each weighs a million bytes: a thousand of them are the state.
 #[derive(Clone, Debug)]

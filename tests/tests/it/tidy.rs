@@ -80,15 +80,12 @@ const RULES: &[Rule] = &[
         check: typed,
         bites: &[
             &[(
-                "scenarios/run/src/checkers/finding.rs",
+                "scenarios/src/checkers/finding.rs",
                 "pub struct Violation {\n    sentence: String,\n}",
             )],
+            &[("scenarios/src/checkers/finding.rs", "named! {\n    Lost { why: &'static str }\n}")],
             &[(
-                "scenarios/run/src/checkers/finding.rs",
-                "named! {\n    Lost { why: &'static str }\n}",
-            )],
-            &[(
-                "scenarios/run/src/outcome.rs",
+                "scenarios/src/outcome.rs",
                 "pub struct FaultOutcome {\n    why: Option<String>,\n}",
             )],
         ],
@@ -342,11 +339,11 @@ fn declared(source: &Source) -> BTreeSet<String> {
 /// Files in which no type has a field of plain text.
 const TYPED: [&str; 6] = [
     "scenarios/format/src/budget/proof.rs",
-    "scenarios/run/src/checkers/finding.rs",
-    "scenarios/run/src/checkers/finding/raft.rs",
-    "scenarios/run/src/checkers/pending.rs",
-    "scenarios/run/src/outcome/recovery.rs",
-    "scenarios/src/regression.rs",
+    "scenarios/src/checkers/finding.rs",
+    "scenarios/src/checkers/finding/raft.rs",
+    "scenarios/src/checkers/pending.rs",
+    "scenarios/src/outcome/recovery.rs",
+    "scenarios/src/failure/regression.rs",
 ];
 /// Types of an outcome that have none, beside those that a macro defines.
 const TYPED_OUTCOMES: [&str; 3] = ["FaultOutcome", "Unjudged", "Verdict"];
@@ -354,7 +351,7 @@ const TYPED_OUTCOMES: [&str; 3] = ["FaultOutcome", "Unjudged", "Verdict"];
 fn typed(tree: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
     for source in tree {
-        let outcome = source.path == "scenarios/run/src/outcome.rs";
+        let outcome = source.path == "scenarios/src/outcome.rs";
         if !outcome && !TYPED.contains(&source.path.as_str()) {
             continue;
         }
@@ -481,10 +478,6 @@ fn finished(tree: &[Source]) -> Vec<String> {
 fn never_run(manifest: &Source, tree: &[Source]) -> Vec<String> {
     let Some(folder) = manifest.path.strip_suffix("Cargo.toml") else { return Vec::new() };
     let of_crate = format!("{folder}src/");
-    let elsewhere = format!("{folder}unit-tests/Cargo.toml");
-    if tree.iter().any(|other| other.path == elsewhere) {
-        return Vec::new();
-    }
     let without = [("\ntest = false", "#[test]"), ("\ndoctest = false", "```")];
     let without = without.iter().filter(|(setting, _)| manifest.text.contains(setting));
     let files = tree.iter().filter(|source| source.path.starts_with(&of_crate));
@@ -504,7 +497,7 @@ fn anywhere(tree: &[Source]) -> Vec<String> {
 /// A complaint for each line that says one of these, as a word of its own or after a quote.
 fn find_text(tree: &[Source], texts: &[&str], what: &str) -> Vec<String> {
     let mut complaints = Vec::new();
-    for source in tree.iter().filter(|source| source.path != "tests/tests/tidy.rs") {
+    for source in tree {
         if source.path.ends_with("Cargo.lock")
             || source.path.ends_with(".csv")
             || source.path.starts_with("tests/fixtures/")

@@ -1,13 +1,13 @@
 //! A topology reads what another one publishes to a topic.
 
 use stormglass_engine::planted::PlantedBug;
-use stormglass_scenarios::case::Case;
-use stormglass_scenarios::catalog;
+use stormglass_format::catalog;
+use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::{RunOutcome, Verdict, Why};
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::topic::TopicFacts;
-use stormglass_scenarios::topologies::Registry;
+use stormglass_scenarios::run::published_topic::TopicFacts;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_topologies::Registry;
 
 /// A run that reads a topic of `from`, whose settings are these.
 fn reads(from: &str, settings: &str, more: &[&str], seed: u64) -> Setup {

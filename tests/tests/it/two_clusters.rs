@@ -3,9 +3,9 @@
 
 use stormglass_engine::node::Node;
 use stormglass_engine::observation::Observation;
-use stormglass_scenarios::places::Places;
+use stormglass_format::scenario::Role;
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::Role;
+use stormglass_scenarios::run::placement::Places;
 use stormglass_sim::fault::{
     Break, ClockStep, DiskFailure, Fault, Links, MessageAction, Party, Weather, partition,
 };

@@ -10,15 +10,15 @@ use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::time::WatermarkStrategy;
 use stormglass_engine::api::topology::{ReadRecord, WholeInput};
 use stormglass_engine::api::value::Value;
-use stormglass_engine::api::window::{COUNT, Window};
+use stormglass_engine::operators::window::{COUNT, Window};
 use stormglass_engine::planted::PlantedBug;
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::checkers::finding::{Finding, Name};
 use stormglass_scenarios::outcome::{Cause, CheckKind, RunOutcome, Skipped, Warning, Why};
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::topologies::Registry;
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, draw, numbers};
+use stormglass_topologies::Registry;
 
 const EXACT: [&[&str]; 5] = [
     &[],
@@ -389,7 +389,7 @@ fn without_event_time_in_checkpoints_only_input_in_order_is_compared() {
 #[test]
 fn a_changelog_cannot_do_without_event_time() {
     let settings = ["recovery=changelog", "checkpoint.event-time=false"];
-    let problem = stormglass_scenarios::catalog::load("word-count", &settings).unwrap_err();
+    let problem = stormglass_format::catalog::load("word-count", &settings).unwrap_err();
     assert!(problem.to_string().contains("would never close"), "{problem}");
 }
 

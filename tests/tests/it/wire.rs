@@ -1,6 +1,6 @@
 //! Workers write their messages as bytes, which changes no result and can be damaged.
 
-use stormglass_scenarios::scenario::Scenario;
+use stormglass_format::scenario::Scenario;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
 /// What `word-count` publishes in spite of its faults, sorted.

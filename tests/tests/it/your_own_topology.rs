@@ -11,13 +11,13 @@ use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
-use stormglass_scenarios::bugs::fork::check_fork;
-use stormglass_scenarios::catalog;
+use stormglass_format::catalog;
+use stormglass_format::scenario::{ActionSpec, FaultSpec, InputSource, Scenario, Target, Time};
+use stormglass_format::units::{Rate, Text};
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::{ActionSpec, FaultSpec, InputSource, Scenario, Target, Time};
-use stormglass_scenarios::topologies::Registry;
-use stormglass_scenarios::topologies::words::Words;
-use stormglass_scenarios::units::{Rate, Text};
+use stormglass_scenarios::studies::planted_bugs::fork::check_fork;
+use stormglass_topologies::Registry;
+use stormglass_topologies::words::Words;
 
 /// Sends each word on under its first letter.
 #[derive(Clone, Debug)]

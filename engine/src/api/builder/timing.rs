@@ -4,9 +4,8 @@
 //! subscription to it, and a state in which its own watermark survives. A topology without timers
 //! gets nothing of this.
 
-use alloc::format;
-use alloc::vec;
 use alloc::vec::Vec;
+use alloc::{format, vec};
 
 use smol_str::SmolStr;
 

@@ -12,9 +12,9 @@ use crate::model::codec::Decode;
 use crate::model::command::{Command, GenerationEnd, Request};
 use crate::model::files::{FileId, FileRef, Part, Replicas};
 use crate::model::ids::{Attempt, CheckpointId, ComponentId, Generation, TaskId, Txid};
+use crate::model::state_transaction::{TransactionPhase, TxState};
 use crate::observation::Call;
 use crate::planted::{PlantedBug, Switches};
-use crate::recovery::stateful_bolts::transaction::{TransactionPhase, TxState};
 
 const A: NodeId = NodeId::new(4, 1);
 const B: NodeId = NodeId::new(5, 1);

@@ -4,8 +4,8 @@ use alloc::vec::Vec;
 use proptest::prelude::*;
 
 use super::{FULL_LOAD, MAX_WEIGHT, Ring};
-use crate::api::java::Random;
 use crate::grouping::Locality::{self, Everything, Host, Rack, Worker};
+use crate::grouping::java::Random;
 
 fn ring(near: &[Locality], seed: i64) -> Ring {
     Ring::new(near.to_vec(), Random::new(seed))

@@ -1,5 +1,6 @@
 use alloc::vec;
 use alloc::vec::Vec;
+
 use stormglass_sim::hash::Mixer;
 
 use super::super::{Body, ReplicaId};

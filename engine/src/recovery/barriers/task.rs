@@ -20,12 +20,13 @@ use crate::observation::{AbortReason, CheckpointStep, Observation};
 use crate::recovery::interface::{Participation, Woken};
 use crate::state::snapshot::Snapshot;
 use crate::state::snapshot::in_flight::{InFlight, TupleNames};
-use crate::worker::body::{Body, Role, Stage};
-use crate::worker::inputs::kept::Collected;
-use crate::worker::links::{Env, Failed};
-use crate::worker::restore::{self, Reading};
-use crate::worker::states::{States, local};
-use crate::worker::timers::{self, Token};
+use crate::task::inputs::unaligned::Collected;
+use crate::task::links::{Env, Failed};
+use crate::task::restore::Reading;
+use crate::task::runtime::{Body, Role, Stage};
+use crate::task::states::{States, local};
+use crate::task::timer_tokens::Token;
+use crate::task::{restore, timer_tokens};
 
 /// The snapshots of one task.
 #[derive(Clone, Debug, Default)]
@@ -409,7 +410,7 @@ impl Snapshots {
         }
         if let Some((checkpoint, at)) = due {
             let after = at.since(env.cx.now());
-            let token = timers::alignment(body.id, env.generation);
+            let token = timer_tokens::alignment(body.id, env.generation);
             self.alarm = Some((checkpoint, env.cx.set_timer(env.lane(body.id), after, token)));
         }
     }

@@ -22,7 +22,7 @@ use crate::names::Probe;
 use crate::state::backend::Backend;
 use crate::state::changelog::Changelog;
 use crate::state::snapshot::Snapshot;
-use crate::worker::links::Env;
+use crate::task::links::Env;
 
 /// It is written anew when the changes are this many times as long as the whole state, which counts
 /// for this many bytes at least.

@@ -21,7 +21,7 @@ use stormglass_sim::time::{Instant, Span};
 
 use crate::model::files::Part;
 use crate::model::ids::TaskId;
-use crate::recovery::stateful_bolts::transaction::{Action, TransactionPhase, TxState};
+use crate::model::state_transaction::{Action, TransactionPhase, TxState};
 
 /// The spout, for as long as one coordinator leads one generation.
 #[derive(Clone, Debug)]

@@ -9,7 +9,6 @@ use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::{Instant, Span};
 
 use super::checkpoint_spout::{CheckpointSpout, SpoutDecision};
-use super::transaction::TransactionPhase;
 use crate::api::topology::ComponentKind;
 use crate::cluster::AckingSettings;
 use crate::coordinator::env::{Env, TimerKind};
@@ -21,6 +20,7 @@ use crate::model::checkpoint::CheckpointKind;
 use crate::model::command::{Command, Request, TransactionProgress};
 use crate::model::files::Part;
 use crate::model::ids::{Attempt, CheckpointId, Generation, TaskId};
+use crate::model::state_transaction::TransactionPhase;
 use crate::names::Probe;
 use crate::observation::{AbortReason, Observation};
 use crate::planted::PlantedBug;

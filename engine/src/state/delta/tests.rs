@@ -6,8 +6,8 @@ use std::vec::Vec;
 use proptest::prelude::*;
 
 use super::*;
-use crate::api::java;
-use crate::api::keys::KeyGroups;
+use crate::api::key_groups::KeyGroups;
+use crate::grouping::java;
 
 const GROUPS: u16 = 8;
 

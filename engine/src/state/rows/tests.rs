@@ -1,7 +1,7 @@
 use alloc::vec;
 
 use super::*;
-use crate::api::keys::KeyGroups;
+use crate::api::key_groups::KeyGroups;
 use crate::state::snapshot::Increment;
 
 fn state() -> KeyedState {

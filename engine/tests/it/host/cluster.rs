@@ -12,11 +12,15 @@ use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::topology::{Delivery, Topology};
 use stormglass_engine::api::tuple::Tuple;
+use stormglass_engine::checkpoint_store::Store;
 use stormglass_engine::clients::operator::{Client, ClientStep, Workload};
 use stormglass_engine::cluster::{
     CheckpointSettings, Cluster, ControlSettings, FlowSettings, LoadSettings, RaftSettings,
     Recovery, ReplacementSettings, StateSettings, StoreSettings,
 };
+use stormglass_engine::connectors::kafka::broker::Broker;
+use stormglass_engine::connectors::receiver;
+use stormglass_engine::connectors::receiver::Receiver;
 use stormglass_engine::coordinator::Coordinator;
 use stormglass_engine::coordinator::detector::Detector;
 use stormglass_engine::coordinator::restart::RestartStrategy;
@@ -26,9 +30,6 @@ use stormglass_engine::model::checkpoint::Barriers;
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::node::Node;
 use stormglass_engine::raft;
-use stormglass_engine::services::broker::Broker;
-use stormglass_engine::services::receiver::{self, Receiver};
-use stormglass_engine::services::store::Store;
 use stormglass_engine::state::backend::Backend;
 use stormglass_engine::supervisor::Supervisor;
 use stormglass_engine::wire::settings::WireSettings;

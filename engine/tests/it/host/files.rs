@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use stormglass_engine::checkpoint_store::pipeline::{Copy, Put, cut, join, packets};
 use stormglass_engine::message::{Get, GetDone, Message};
 use stormglass_engine::model::files::{FileId, FileRef, Flaw, Replicas, checksum};
 use stormglass_engine::model::ids::{Partition, Root};
-use stormglass_engine::services::pipeline::{Copy, Put, cut, join, packets};
 use stormglass_engine::state::snapshot::Snapshot;
 use stormglass_sim::payload::Payload;
 

@@ -39,12 +39,12 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use stormglass_engine::api::topology::Delivery;
+use stormglass_engine::checkpoint_store::pipeline::Put;
 use stormglass_engine::coordinator::restart::RestartStrategy;
 use stormglass_engine::coordinator::schedule::Scheduler;
 use stormglass_engine::message::Message;
 use stormglass_engine::model::checkpoint::Barriers;
 use stormglass_engine::names::Site;
-use stormglass_engine::services::pipeline::Put;
 use stormglass_sim::node::{CloseReason, Event, Exit, Lane};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Size;

@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::java;
 use stormglass_engine::api::tuple::{Batch, Head, OpenBatch};
 use stormglass_engine::api::value::{Value, fingerprint};
+use stormglass_engine::checkpoint_store::pipeline::Put;
+use stormglass_engine::connectors::cassandra::model::rows::RowKey;
+use stormglass_engine::grouping::java;
 use stormglass_engine::message::acking::{Offsets, OffsetsRequest};
 use stormglass_engine::message::fetch::{Fetch, Records, Replicated, ReplicatedRange};
 use stormglass_engine::message::table::{TableCall, TableRequest, TableRequestId};
@@ -15,12 +17,10 @@ use stormglass_engine::model::files::{Discard, FileId, FileRef, Part, Replicas, 
 use stormglass_engine::model::ids::{
     Attempt, CheckpointId, Child, ComponentId, Generation, Partition, Root, StreamId, TaskId, Tree,
 };
+use stormglass_engine::model::state_transaction::TxState;
 use stormglass_engine::observation::{AbortReason, Observation};
 use stormglass_engine::raft::Term;
-use stormglass_engine::recovery::stateful_bolts::transaction::TxState;
-use stormglass_engine::services::pipeline::Put;
 use stormglass_engine::state::snapshot::Snapshot;
-use stormglass_engine::table::rows::RowKey;
 use stormglass_sim::node::{DiskOp, Lane, NodeId};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::{Instant, Span};

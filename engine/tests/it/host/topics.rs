@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use stormglass_engine::connectors::receiver::log::{Output, TransactionRecords};
 use stormglass_engine::message::topics::{Come, Held, TaskLife, TaskTransaction, TopicRead};
 use stormglass_engine::message::{Message, Transaction};
 use stormglass_engine::model::ids::ComponentId;
-use stormglass_engine::services::receiver::log::{Output, TransactionRecords};
 use stormglass_engine::state::snapshot::{Increment, Snapshot};
 use stormglass_sim::node::Lane;
 

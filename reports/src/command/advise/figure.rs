@@ -1,6 +1,6 @@
 //! The figure: time lost a day against the checkpoint interval.
 
-use stormglass_scenarios::sweep::grid::Unit;
+use stormglass_scenarios::studies::sweep::grid::Unit;
 
 use super::Advice;
 use super::page::{question, time};

@@ -1,11 +1,11 @@
 //! The answer as a page: a table with formulas and simulation side by side, and what it rests on.
 
-use stormglass_scenarios::advise::{
+use stormglass_format::scenario::{Guarantee, RecoveryMechanism};
+use stormglass_format::units::Text;
+use stormglass_scenarios::studies::advise::{
     BestInterval, COPY, ClusterNumbers, Doubled, HEARTBEAT, PAUSES, RUNS,
 };
-use stormglass_scenarios::scenario::{Guarantee, RecoveryMechanism};
-use stormglass_scenarios::sweep::grid::Unit;
-use stormglass_scenarios::units::Text;
+use stormglass_scenarios::studies::sweep::grid::Unit;
 
 use super::{Advice, figure};
 use crate::page::{Align, Style, Table, Terminal, labelled, wrap};

@@ -1,10 +1,10 @@
 //! `bugs --directed`: searches for each bug in the scenario that reaches it soon.
 
-use stormglass_scenarios::bugs::hunt::{CleanRuns, Hunt, HuntResult};
-use stormglass_scenarios::bugs::{Bug, Checker};
+use stormglass_format::catalog;
+use stormglass_format::problem::Problem;
 use stormglass_scenarios::campaign::SharedLoader;
-use stormglass_scenarios::catalog;
-use stormglass_scenarios::problem::Problem;
+use stormglass_scenarios::studies::planted_bugs::hunt::{CleanRuns, Hunt, HuntResult};
+use stormglass_scenarios::studies::planted_bugs::{Bug, Checker};
 
 use super::super::progress::Status;
 use super::{BugsArgs, chosen};

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use stormglass_scenarios::problem::Problem;
+use stormglass_format::problem::Problem;
 
 use crate::cli::Error;
 use crate::files;

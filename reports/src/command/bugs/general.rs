@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use stormglass_scenarios::bugs::canaries;
-use stormglass_scenarios::bugs::search::{self, Help, Standing, Times, WorldRow};
-use stormglass_scenarios::bugs::worlds::{Source, Worlds};
 use stormglass_scenarios::campaign::Next;
-use stormglass_scenarios::shrink::Budget;
+use stormglass_scenarios::failure::shrink::Budget;
+use stormglass_scenarios::studies::planted_bugs::search::{Help, Standing, Times, WorldRow};
+use stormglass_scenarios::studies::planted_bugs::worlds::{Source, Worlds};
+use stormglass_scenarios::studies::planted_bugs::{canaries, search};
 
 use super::folder::{Log, Manifest};
 use super::page::{self, Found};

@@ -1,10 +1,10 @@
 //! The results of `bugs` as text and as JSON.
 
 use serde::Serialize;
-use stormglass_scenarios::bugs::canaries::{self, Canary, Due};
-use stormglass_scenarios::bugs::search::{Catch, Standing};
-use stormglass_scenarios::bugs::worlds::Source;
-use stormglass_scenarios::bugs::{Bug, Plant};
+use stormglass_scenarios::studies::planted_bugs::canaries::{Canary, Due};
+use stormglass_scenarios::studies::planted_bugs::search::{Catch, Standing};
+use stormglass_scenarios::studies::planted_bugs::worlds::Source;
+use stormglass_scenarios::studies::planted_bugs::{Bug, Plant, canaries};
 
 use super::directed::expected;
 use super::general::Block;

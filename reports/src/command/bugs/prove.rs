@@ -3,14 +3,15 @@
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
-use stormglass_scenarios::bugs::worlds::{Source, Worlds};
-use stormglass_scenarios::bugs::{Bug, Plant};
+use stormglass_format::catalog;
 use stormglass_scenarios::campaign::Next;
-use stormglass_scenarios::case::Case;
-use stormglass_scenarios::catalog;
+use stormglass_scenarios::failure::case::Case;
+use stormglass_scenarios::failure::shrink;
+use stormglass_scenarios::failure::shrink::Budget;
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::shrink::{self, Budget};
-use stormglass_scenarios::topologies::Registry;
+use stormglass_scenarios::studies::planted_bugs::worlds::{Source, Worlds};
+use stormglass_scenarios::studies::planted_bugs::{Bug, Plant};
+use stormglass_topologies::Registry;
 
 use super::page::Found;
 use crate::cli::Error;

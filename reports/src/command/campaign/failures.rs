@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stormglass_engine::planted::PlantedBug;
-use stormglass_scenarios::case::Case;
+use stormglass_format::problem::Problem;
+use stormglass_scenarios::failure::case::Case;
+use stormglass_scenarios::failure::shrink::Budget;
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_scenarios::problem::Problem;
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::shrink::Budget;
-use stormglass_scenarios::topologies::Registry;
+use stormglass_topologies::Registry;
 
 use super::row::Row;
 use super::tally::Failure;

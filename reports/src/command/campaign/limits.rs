@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use stormglass_scenarios::problem::Problem;
+use stormglass_format::problem::Problem;
 
 use super::Done;
 use super::row::Row;

@@ -1,8 +1,8 @@
 //! The request of a campaign, as its run folder keeps it.
 
 use serde::{Deserialize, Serialize};
-use stormglass_scenarios::problem::Problem;
-use stormglass_scenarios::scenario::Scenario;
+use stormglass_format::problem::Problem;
+use stormglass_format::scenario::Scenario;
 
 use super::row::Row;
 use crate::command::folder::{self, Line, VERSION};

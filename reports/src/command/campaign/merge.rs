@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use stormglass_format::problem::Problem;
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::campaign::Shard;
-use stormglass_scenarios::problem::Problem;
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::topologies::Registry;
+use stormglass_topologies::Registry;
 
 use super::failures::{self, Explainer};
 use super::manifest::{Manifest, Written};

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use stormglass_sim::time::Span;
+use tally::{Planted, Tally};
 
 use super::{Done, tally};
 use crate::cli::ExitStatus;
@@ -10,8 +11,6 @@ use crate::failure;
 use crate::page::{Align, Style, Table, Terminal, labelled};
 use crate::summary::Report;
 use crate::words::{self, count, percent, plural};
-
-use tally::{Planted, Tally};
 
 #[cfg(test)]
 mod tests;

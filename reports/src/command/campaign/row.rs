@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use stormglass_engine::api::topology::Topology;
+use stormglass_format::scenario::{Moment, Phase, ProtocolRole, Scenario};
+use stormglass_scenarios::failure::signature::Signature;
 use stormglass_scenarios::outcome::{Cause, Quantiles, RunOutcome, Verdict};
-use stormglass_scenarios::places::Places;
-use stormglass_scenarios::scenario::{Moment, Phase, ProtocolRole, Scenario};
-use stormglass_scenarios::signature::Signature;
+use stormglass_scenarios::run::placement::Places;
 
 use crate::text::proof;
 use crate::words::Names;

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use serde::Serialize;
 use stormglass_engine::names::Probe;
+use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::failure::shrink::Shrinkage;
+use stormglass_scenarios::failure::signature::Signature;
 use stormglass_scenarios::outcome::{Cause, RunOutcome};
-use stormglass_scenarios::places::Places;
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::shrink::Shrinkage;
-use stormglass_scenarios::signature::Signature;
+use stormglass_scenarios::run::placement::Places;
 
 use super::Of;
 use super::row::{Row, Said};
@@ -233,7 +233,7 @@ impl Tally {
             planted: BTreeMap::new(),
             faults: BTreeMap::new(),
             coverage: Coverage::default(),
-            within_reach: stormglass_scenarios::coverage::within_reach(scenario)
+            within_reach: stormglass_scenarios::campaign::coverage::within_reach(scenario)
                 .iter()
                 .map(|p| p.name())
                 .collect(),

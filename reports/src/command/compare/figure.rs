@@ -1,7 +1,7 @@
 //! The figure of a comparison. Its title is the answer, found from the data.
 
-use stormglass_scenarios::compare::{ASPECTS, Aspect};
-use stormglass_scenarios::sweep::grid::Unit;
+use stormglass_scenarios::studies::compare::{ASPECTS, Aspect};
+use stormglass_scenarios::studies::sweep::grid::Unit;
 
 use super::page::scope;
 use super::results::Results;

@@ -1,7 +1,7 @@
 //! A comparison as a table, with its differences in words.
 
-use stormglass_scenarios::compare::{ASPECTS, Aspect};
-use stormglass_scenarios::sweep::statistics::Difference;
+use stormglass_scenarios::studies::compare::{ASPECTS, Aspect};
+use stormglass_scenarios::studies::sweep::statistics::Difference;
 
 use super::figure;
 use super::results::{Example, Results, Verdicts};

@@ -5,17 +5,17 @@ use std::ops::Range;
 use std::path::Path;
 
 use serde::Serialize;
-use stormglass_scenarios::case::Case;
-use stormglass_scenarios::compare::{ASPECTS, Aspect, ComparedRun};
+use stormglass_format::problem::Problem;
+use stormglass_format::scenario::Guarantee;
+use stormglass_format::units::Share;
+use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::Verdict;
-use stormglass_scenarios::places::Places;
-use stormglass_scenarios::problem::Problem;
-use stormglass_scenarios::scenario::Guarantee;
-use stormglass_scenarios::sweep::facts::SweepFacts;
-use stormglass_scenarios::sweep::grid::{Grid, GridAxis, GridPoint, Unit};
-use stormglass_scenarios::sweep::statistics::{Difference, Summary};
-use stormglass_scenarios::sweep::{Row, Swept};
-use stormglass_scenarios::units::Share;
+use stormglass_scenarios::run::placement::Places;
+use stormglass_scenarios::studies::compare::{ASPECTS, Aspect, ComparedRun};
+use stormglass_scenarios::studies::sweep::facts::SweepFacts;
+use stormglass_scenarios::studies::sweep::grid::{Grid, GridAxis, GridPoint, Unit};
+use stormglass_scenarios::studies::sweep::statistics::{Difference, Summary};
+use stormglass_scenarios::studies::sweep::{Row, Swept};
 
 use super::variants::Variants;
 use crate::cli::ExitStatus;

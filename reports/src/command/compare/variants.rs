@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use stormglass_scenarios::compare::{ScenarioComparison, Variant};
-use stormglass_scenarios::problem::{Place, Problem};
-use stormglass_scenarios::scenario::{RecoveryMechanism, Scenario};
-use stormglass_scenarios::topologies::Registry;
-use stormglass_scenarios::units::Text;
+use stormglass_format::problem::{Place, Problem};
+use stormglass_format::scenario::{RecoveryMechanism, Scenario};
+use stormglass_format::units::Text;
+use stormglass_scenarios::studies::compare::{ScenarioComparison, Variant};
 use stormglass_sim::settings::SettingsValue;
+use stormglass_topologies::Registry;
 
 use super::CompareArgs;
 use crate::files::{self, Files};

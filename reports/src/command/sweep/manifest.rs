@@ -4,10 +4,10 @@ use std::ops::Range;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use stormglass_format::problem::Problem;
 use stormglass_scenarios::campaign::Shard;
-use stormglass_scenarios::problem::Problem;
-use stormglass_scenarios::sweep::Row;
-use stormglass_scenarios::sweep::grid::Grid;
+use stormglass_scenarios::studies::sweep::Row;
+use stormglass_scenarios::studies::sweep::grid::Grid;
 
 use super::Asked;
 use crate::cli::values;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_scenarios::problem::Problem;
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::sweep::Row;
+use stormglass_format::problem::Problem;
+use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::studies::sweep::Row;
 
 use super::{Manifest, show};
 use crate::cli::{CommandResult, Error, MergeArgs};

@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use serde::Serialize;
-use stormglass_scenarios::scenario::Scenario;
-use stormglass_scenarios::sweep::facts::Measure;
-use stormglass_scenarios::sweep::grid::Grid;
-use stormglass_scenarios::sweep::statistics::Summary;
-use stormglass_scenarios::sweep::{Row, Swept};
+use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::studies::sweep::facts::Measure;
+use stormglass_scenarios::studies::sweep::grid::Grid;
+use stormglass_scenarios::studies::sweep::statistics::Summary;
+use stormglass_scenarios::studies::sweep::{Row, Swept};
 
 use super::{Manifest, swept};
 use crate::cli::{CommandResult, Error, ExitStatus};

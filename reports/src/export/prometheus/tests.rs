@@ -1,8 +1,9 @@
 //! The format, by the rules that Prometheus publishes.
 
-use super::{Page, nanos, pairs};
 use stormglass_scenarios::outcome::{ComponentFacts, LoadFacts, Quantiles};
 use stormglass_sim::time::Span;
+
+use super::{Page, nanos, pairs};
 
 #[test]
 fn seconds_are_exact() {

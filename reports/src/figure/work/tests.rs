@@ -1,4 +1,4 @@
-use stormglass_scenarios::sweep::work::Gap;
+use stormglass_scenarios::studies::sweep::work::Gap;
 
 use super::*;
 

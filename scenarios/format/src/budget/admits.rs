@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use stormglass_engine::table::quorum::Consistency;
+use stormglass_engine::connectors::cassandra::model::quorum::Consistency;
 use stormglass_sim::time::Span;
 
 use super::table::{BudgetCell, Promise, Service, cell};

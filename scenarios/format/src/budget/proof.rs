@@ -4,9 +4,9 @@
 //! cluster.
 
 use std::fmt;
-use stormglass_engine::observation::fact::{Fact, IsFact};
 
 use serde::{Serialize, Serializer};
+use stormglass_engine::observation::fact::{Fact, IsFact};
 use stormglass_sim::fault::DamageKind;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};

@@ -1,8 +1,8 @@
 use stormglass_sim::time::Span;
+use stormglass_topologies::Registry;
 
 use super::*;
 use crate::scenario::{FaultSpec, InputSource};
-use crate::topologies::Registry;
 use crate::{generate, input};
 
 #[test]

@@ -3,8 +3,8 @@
 
 use stormglass_engine::api::topology::{ComponentKind, Delivery, Topology};
 use stormglass_engine::cluster::MicroBatchSettings;
-use stormglass_engine::recovery::micro_batches::spouts::SpoutKind;
-use stormglass_engine::recovery::micro_batches::table::TableKind;
+use stormglass_engine::micro_batches::batch_table::TableKind;
+use stormglass_engine::micro_batches::spouts::SpoutKind;
 
 use crate::problem::{Wrong, wrong};
 use crate::scenario::{Alignment, Guarantee, Operation, RecoveryMechanism, Scenario};

@@ -1,6 +1,6 @@
 //! Checks what an input in growing files needs.
 
-use stormglass_engine::services::name_node::GrowingFileSettings;
+use stormglass_engine::connectors::hdfs::name_node::GrowingFileSettings;
 
 use super::queue::no_offsets;
 use crate::problem::{Wrong, positive, wrong};

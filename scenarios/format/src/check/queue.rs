@@ -1,7 +1,7 @@
 //! Checks what queues need: those of the input, and the one that sinks publish to.
 
 use stormglass_engine::api::topology::{Component, ComponentKind, Topology};
-use stormglass_engine::queue::settings::{QueueKind, QueueSettings};
+use stormglass_engine::connectors::rabbitmq::model::settings::{QueueKind, QueueSettings};
 
 use crate::problem::{Wrong, wrong};
 use crate::scenario::{ActionKind, FaultSpec, Guarantee, Medium, RecoveryMechanism, Scenario};

@@ -2,7 +2,7 @@
 
 use stormglass_engine::api::stream::TableAccess;
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Topology};
-use stormglass_engine::table::settings::{TableSettings, TimestampSource};
+use stormglass_engine::connectors::cassandra::model::settings::{TableSettings, TimestampSource};
 use stormglass_sim::time::Span;
 
 use crate::problem::{Wrong, positive, wrong};

@@ -6,11 +6,11 @@ use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::topology::{ComponentKind, Grouping, Input, Topology};
 use stormglass_sim::settings::{Mistake, SettingsValue};
 use stormglass_sql::SqlPlan;
+use stormglass_topologies::Registry;
 
 use super::{aggregates, database, queue, table, trigger};
 use crate::problem::{Problem, Wrong, suggest, wrong};
 use crate::scenario::{Guarantee, Medium, Operation, RecoveryMechanism, Scenario, When};
-use crate::topologies::Registry;
 
 impl Scenario {
     /// The topology with the scenario's settings and parallelism.

@@ -1,8 +1,9 @@
+use stormglass_sim::draw::{RandomStream, Rng};
+
 use super::*;
 use crate::catalog;
 use crate::scenario::{Burst, Scenario};
 use crate::units::{Between, Share};
-use stormglass_sim::draw::{RandomStream, Rng};
 
 fn words(count: u64, rate: Rate) -> Scenario {
     let source = InputSource::words(count, 5_000, 1.0);

@@ -1,5 +1,6 @@
+use stormglass_topologies::Registry;
+
 use super::*;
-use crate::topologies::Registry;
 
 const SCENARIO: &str = r#"
 name = "prices"

@@ -1,13 +1,13 @@
 //! Settings of the cluster and of what it runs on. What the engine itself is tuned with is declared
 //! there: `CheckpointSettings`, `FlowSettings` and others.
 
+use stormglass_engine::coordinator::restart::RestartStrategy;
+use stormglass_engine::coordinator::schedule::Scheduler;
 use stormglass_sim::settings;
 use stormglass_sim::time::Span;
 
 use super::{DetectorKind, Role, Target, Time};
 use crate::units::{Bandwidth, Between, Share, Size, names};
-use stormglass_engine::coordinator::restart::RestartStrategy;
-use stormglass_engine::coordinator::schedule::Scheduler;
 
 names! {
     /// A set of defaults for [`ClusterSettings`].

@@ -1,6 +1,6 @@
 //! What is processed: a log of records that arrive at a rate.
 
-use stormglass_engine::topic::log::Isolation;
+use stormglass_engine::connectors::kafka::model::log::Isolation;
 use stormglass_sim::settings::{self, Field, Mistake, Schema, SettingsValue, TreeNode};
 use stormglass_sim::time::Span;
 

@@ -1,8 +1,8 @@
 use stormglass_sim::time::Span;
+use stormglass_topologies::Registry;
 
 use super::*;
 use crate::schema::of_scenarios;
-use crate::topologies::Registry;
 use crate::units::Between;
 use crate::{catalog, json};
 

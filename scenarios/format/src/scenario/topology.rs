@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use stormglass_engine::api::topology::Delivery;
 use stormglass_sim::settings::{Mistake, Schema, SettingsTree, SettingsValue, TreeEntry, TreeNode};
 use stormglass_sim::time::Span;
-
-use stormglass_engine::api::topology::Delivery;
 
 stormglass_sim::settings! {
     /// The topology to run, and its parallelism.

@@ -1,5 +1,6 @@
-use super::*;
 use alloc::collections::BTreeSet;
+
+use super::*;
 
 fn machines(count: u16) -> Vec<MachineId> {
     (0..count).map(MachineId).collect()

@@ -1,6 +1,7 @@
+use alloc::vec::Vec;
+
 use super::*;
 use crate::chance::{Chance, Purpose};
-use alloc::vec::Vec;
 
 const MIN: Span = Span(1_000);
 const MAX: Span = Span(1_000_000);

@@ -2,9 +2,9 @@
 
 use serde_json::{Map, Value as Json, json};
 use stormglass_engine::api::harness::Emitted;
-use stormglass_engine::api::pattern::{Candidate, Pattern, PatternBolt, Skip, TIMED_OUT};
 use stormglass_engine::api::stream::Fields;
 use stormglass_engine::api::value::Value;
+use stormglass_engine::operators::pattern::{Candidate, Pattern, PatternBolt, Skip, TIMED_OUT};
 use stormglass_sim::time::Span;
 
 use super::plain;

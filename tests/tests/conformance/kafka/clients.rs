@@ -2,12 +2,16 @@
 
 use serde_json::{Value, json};
 use smol_str::SmolStr;
-use stormglass_engine::topic::broker::Topic;
-use stormglass_engine::topic::consumer::{ConsumerSettings, ResetPolicy, TopicConsumer};
-use stormglass_engine::topic::error::TopicError;
-use stormglass_engine::topic::groups::{GroupMember, GroupProtocol};
-use stormglass_engine::topic::producer::{OutgoingRecord, TopicProducer};
-use stormglass_engine::topic::record::{StoredRecord, TopicPartition, TopicRecord};
+use stormglass_engine::connectors::kafka::model::broker::Topic;
+use stormglass_engine::connectors::kafka::model::consumer::{
+    ConsumerSettings, ResetPolicy, TopicConsumer,
+};
+use stormglass_engine::connectors::kafka::model::error::TopicError;
+use stormglass_engine::connectors::kafka::model::groups::{GroupMember, GroupProtocol};
+use stormglass_engine::connectors::kafka::model::producer::{OutgoingRecord, TopicProducer};
+use stormglass_engine::connectors::kafka::model::record::{
+    StoredRecord, TopicPartition, TopicRecord,
+};
 
 use super::play::{Failure, Play, isolation};
 use super::step::{Step, Unknown, duration};

@@ -3,15 +3,19 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
-use stormglass_engine::topic::broker::Topics;
-use stormglass_engine::topic::consumer::TopicConsumer;
-use stormglass_engine::topic::error::TopicError;
-use stormglass_engine::topic::groups::GroupMember;
-use stormglass_engine::topic::log::Isolation;
-use stormglass_engine::topic::producer::TopicProducer;
-use stormglass_engine::topic::record::{BatchContent, Marker, TopicPartition, TopicRecord};
-use stormglass_engine::topic::settings::{BrokerSettings, ProducerSettings, TopicSettings};
-use stormglass_engine::topic::transactions::TransactionState;
+use stormglass_engine::connectors::kafka::model::broker::Topics;
+use stormglass_engine::connectors::kafka::model::consumer::TopicConsumer;
+use stormglass_engine::connectors::kafka::model::error::TopicError;
+use stormglass_engine::connectors::kafka::model::groups::GroupMember;
+use stormglass_engine::connectors::kafka::model::log::Isolation;
+use stormglass_engine::connectors::kafka::model::producer::TopicProducer;
+use stormglass_engine::connectors::kafka::model::record::{
+    BatchContent, Marker, TopicPartition, TopicRecord,
+};
+use stormglass_engine::connectors::kafka::model::settings::{
+    BrokerSettings, ProducerSettings, TopicSettings,
+};
+use stormglass_engine::connectors::kafka::model::transactions::TransactionState;
 
 use super::step::{Step, Unknown, plain};
 

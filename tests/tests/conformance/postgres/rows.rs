@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_engine::api::value::Value;
-use stormglass_engine::database::rows::{DatabaseTransaction, RowId};
-use stormglass_engine::database::schema::DatabaseSchema;
-use stormglass_engine::database::statement::Statement;
-use stormglass_engine::database::table::TableId;
-use stormglass_engine::database::transactions::DatabaseError;
+use stormglass_engine::connectors::postgres::model::rows::{DatabaseTransaction, RowId};
+use stormglass_engine::connectors::postgres::model::schema::DatabaseSchema;
+use stormglass_engine::connectors::postgres::model::statement::Statement;
+use stormglass_engine::connectors::postgres::model::table::TableId;
+use stormglass_engine::connectors::postgres::model::transactions::DatabaseError;
 
 use super::definitions::{Bound, Details};
 use super::expression::{Expression, Scope, cast, holds};

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::database::rows::DatabaseTransaction;
-use stormglass_engine::database::table::TableId;
-use stormglass_engine::database::transactions::Database;
+use stormglass_engine::connectors::postgres::model::rows::DatabaseTransaction;
+use stormglass_engine::connectors::postgres::model::table::TableId;
+use stormglass_engine::connectors::postgres::model::transactions::Database;
 
 use super::definitions::Details;
 use super::rows::SourceKind;

@@ -11,7 +11,7 @@ use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::time::Timer;
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
-use stormglass_engine::api::window::{COLLECT, LATE, Window, WindowTrigger};
+use stormglass_engine::operators::window::{COLLECT, LATE, Window, WindowTrigger};
 use stormglass_sim::time::Span;
 
 /// What is between two operators: a key, a time and a value. The key of a windowed result is a list

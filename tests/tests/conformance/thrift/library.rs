@@ -1,8 +1,10 @@
 //! Random values, written by the Rust library of Thrift and by the engine.
 
-use stormglass_engine::thrift::binary::BinaryProtocol;
-use stormglass_engine::thrift::compact::CompactProtocol;
-use stormglass_engine::thrift::{ThriftMessage, ThriftMessageKind, ThriftProtocol, ThriftType};
+use stormglass_engine::wire::thrift::binary::BinaryProtocol;
+use stormglass_engine::wire::thrift::compact::CompactProtocol;
+use stormglass_engine::wire::thrift::{
+    ThriftMessage, ThriftMessageKind, ThriftProtocol, ThriftType,
+};
 use stormglass_sim::draw::{Draw, RandomStream, Rng};
 use thrift::protocol::{
     TBinaryOutputProtocol, TCompactOutputProtocol, TFieldIdentifier, TListIdentifier,

@@ -1,6 +1,6 @@
 //! Values as the recorded cases write them: `struct {1: i64 = 7, 3: list<bool> = 16 times true}`.
 
-use stormglass_engine::thrift::ThriftType;
+use stormglass_engine::wire::thrift::ThriftType;
 
 use super::tree::Tree;
 

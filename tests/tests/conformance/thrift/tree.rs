@@ -1,6 +1,6 @@
 //! Any value of Thrift.
 
-use stormglass_engine::thrift::{ThriftProtocol, ThriftType, skip, write_stop};
+use stormglass_engine::wire::thrift::{ThriftProtocol, ThriftType, skip, write_stop};
 
 /// A value.
 #[derive(Clone, PartialEq, PartialOrd, Debug)]

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde_json::{Value as Json, json};
+use stormglass_engine::micro_batches::batch_table::{BatchTable, TableKind};
+use stormglass_engine::micro_batches::batches::{BatchAttempt, BatchStep, Batches};
+use stormglass_engine::micro_batches::spouts::PartitionBatches;
 use stormglass_engine::model::ids::{Partition, Txid};
-use stormglass_engine::recovery::micro_batches::batches::{BatchAttempt, BatchStep, Batches};
-use stormglass_engine::recovery::micro_batches::spouts::PartitionBatches;
-use stormglass_engine::recovery::micro_batches::table::{BatchTable, TableKind};
 
 use super::columns::{self, Row};
 use super::{kind, names, stored};

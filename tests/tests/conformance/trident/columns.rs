@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value as Json, json};
 use stormglass_engine::api::state::Aggregate;
 use stormglass_engine::api::value::Value;
-use stormglass_engine::api::window::{COUNT, SUM};
+use stormglass_engine::operators::window::{COUNT, SUM};
 
 /// A key and a number.
 pub(crate) type Row = (String, i64);

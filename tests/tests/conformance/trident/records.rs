@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value as Json, json};
+use stormglass_engine::acker::pending::PendingRecords;
+use stormglass_engine::micro_batches::batch_table::BatchTable;
+use stormglass_engine::micro_batches::batches::{BatchStep, Batches};
+use stormglass_engine::micro_batches::spouts::RecordBatches;
 use stormglass_engine::model::ids::{Partition, Root};
-use stormglass_engine::recovery::micro_batches::batches::{BatchStep, Batches};
-use stormglass_engine::recovery::micro_batches::spouts::RecordBatches;
-use stormglass_engine::recovery::micro_batches::table::BatchTable;
-use stormglass_engine::recovery::stateful_bolts::acking::pending::PendingRecords;
 
 use super::columns::{self, Row};
 use super::{kind, stored};

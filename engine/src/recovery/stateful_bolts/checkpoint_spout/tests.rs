@@ -1,7 +1,7 @@
-use crate::model::ids::Txid;
 use std::vec::Vec;
 
 use super::*;
+use crate::model::ids::Txid;
 
 const INTERVAL: Span = Span::secs(1);
 

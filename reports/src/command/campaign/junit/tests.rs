@@ -8,7 +8,7 @@ fn all_text_fits_into_xml() {
 
 #[test]
 fn names_of_test_cases_do_not_depend_on_seeds() {
-    let scenario = stormglass_scenarios::catalog::load("word-count", &[] as &[&str]).unwrap();
+    let scenario = stormglass_format::catalog::load("word-count", &[] as &[&str]).unwrap();
     let tally = |seeds: &str, runs| {
         let mut tally = Tally::new(&scenario, seeds.to_string());
         (tally.runs, tally.holds) = (runs, runs);

@@ -1,6 +1,6 @@
+use stormglass_format::scenario::{Moment, ProtocolRole, Scenario};
+use stormglass_format::units::Share;
 use stormglass_scenarios::outcome::Cause;
-use stormglass_scenarios::scenario::{Moment, ProtocolRole, Scenario};
-use stormglass_scenarios::units::Share;
 
 use super::*;
 use crate::command::campaign::exit;
@@ -9,7 +9,7 @@ use crate::command::campaign::tally::{Doubt, Strikes};
 
 /// A scenario of which only the name counts.
 fn made_up(name: &str) -> Scenario {
-    let scenario = stormglass_scenarios::catalog::load("word-count", &[] as &[&str]);
+    let scenario = stormglass_format::catalog::load("word-count", &[] as &[&str]);
     Scenario { name: name.to_string(), ..scenario.unwrap() }
 }
 

@@ -1,21 +1,22 @@
-use crate::command::folder::Line;
 use std::sync::Arc;
 
 use stormglass_engine::planted::PlantedBug;
+use stormglass_format::catalog;
+use stormglass_format::scenario::Role;
 use stormglass_scenarios::checkers::finding::Subject;
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::scenario::Role;
-use stormglass_scenarios::topologies::Registry;
-use stormglass_scenarios::{bugs, catalog};
+use stormglass_scenarios::studies::planted_bugs;
+use stormglass_topologies::Registry;
 
 use super::*;
+use crate::command::folder::Line;
 
 /// Ten virtual seconds of flights, with a crash and a bug that every restore reaches.
 fn broken() -> (Setup, RunOutcome) {
     let settings =
         ["input.csv.limit=2000", "checkpoint.interval=500ms", "fault.4.slow-disk.for=1s"];
     let scenario = Arc::new(catalog::load("flight-delays", &settings).unwrap());
-    let bug: PlantedBug = bugs::bug("restore-one-too-far").unwrap();
+    let bug: PlantedBug = planted_bugs::bug("restore-one-too-far").unwrap();
     let mut setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 7).unwrap();
     setup.bugs.push(bug);
     (setup.clone(), setup.run())

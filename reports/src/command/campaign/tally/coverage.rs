@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use serde::ser::{Serialize, SerializeMap, SerializeSeq, Serializer};
-use stormglass_scenarios::scenario::{Phase, ProtocolKind, ProtocolRole};
+use stormglass_format::scenario::{Phase, ProtocolKind, ProtocolRole};
 
 use crate::command::campaign::row::Struck;
 use crate::page::{Style, Terminal, columns, labelled};

@@ -1,6 +1,8 @@
 //! Swarm testing after Groce and others (ISSTA 2012): each seed has only some kinds of faults. A
 //! kind that is missing cannot hide the bugs that it would prevent.
 
+use stormglass_sim::draw::Draw;
+
 use super::moments::{self, in_storm};
 use super::repertoire::templates;
 use super::storm::Storm;
@@ -9,7 +11,6 @@ use crate::generate::draws::Keyed;
 use crate::plan::PlannedFault;
 use crate::scenario::{ActionKind, OnSpec, TriggerEvent};
 use crate::units::{Between, Pick, Quantum, Share, Stated};
-use stormglass_sim::draw::Draw;
 
 /// Share of the templates of a kind that a seed has, if it has the kind.
 const HALF: u32 = 500_000;

@@ -1,9 +1,9 @@
 //! Topologies with settings of their own.
 
 use stormglass_engine::api::builder::TopologyBuilder;
+use stormglass_topologies::words::{Count, Words};
 
 use super::*;
-use crate::topologies::words::{Count, Words};
 
 stormglass_sim::settings! {
     /// How wide the counting is.

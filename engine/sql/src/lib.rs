@@ -1,0 +1,156 @@
+//! SQL over streams, as Apache Flink runs it.
+//!
+//! A script declares tables and ends with a query. The query becomes a topology: each table is a
+//! spout, each operator with state a bolt, and the sink publishes a changelog: `+I` for a new row,
+//! `-U` and `+U` for one before and after an update, `-D` for one that is gone.
+//!
+//! ```
+//! let plan = stormglass_sql::SqlPlan::read(
+//!     "CREATE TABLE words (word STRING);
+//!      SELECT word, COUNT(*) AS n FROM words GROUP BY word",
+//! ).unwrap();
+//! let columns = plan.columns();
+//! assert_eq!(format!("{columns:?}"), r#"[("word", "STRING"), ("n", "BIGINT")]"#);
+//! let topology = plan.topology("word-count").unwrap().build().unwrap();
+//! assert!(topology.find("group").is_some());
+//! ```
+//!
+//! On the way from the text to the topology: `syntax` reads statements, `catalog` tables and
+//! `query` queries, with `binder` for their expressions. The result is a tree of operators
+//! (`relation`, and `recognition` for patterns), which `physical` turns into spouts (`records`) and
+//! bolts (`operators`). `oracle` evaluates it from all rows at once but for `late` ones, and `select`
+//! over tables that do not change. Values have `types`; `expression`, `functions`, `regex` and
+//! `aggregate` calculate with them, `cast`, `decimal` and `datetime` convert them.
+
+use std::collections::BTreeMap;
+
+use stormglass_engine::api::builder::TopologyBuilder;
+use stormglass_sim::settings::Mistake;
+
+use crate::catalog::Table;
+use crate::query::Planner;
+use crate::relation::{Relation, Role, trim};
+pub use crate::select::{GivenTable, select};
+use crate::syntax::{Ident, Statement};
+
+mod aggregate;
+mod binder;
+mod cast;
+mod catalog;
+mod datetime;
+mod decimal;
+mod expression;
+mod functions;
+mod late;
+mod operators;
+mod oracle;
+mod physical;
+mod query;
+mod recognition;
+mod records;
+mod regex;
+mod relation;
+mod select;
+mod syntax;
+mod types;
+
+/// An event time as SQL writes it: `2026-01-31 12:00:00.000`.
+pub fn timestamp_text(milliseconds: i64) -> String {
+    cast::text(&milliseconds.into(), types::SqlType::Timestamp(3))
+}
+
+/// A query that was checked against its tables.
+#[derive(Clone, Debug)]
+pub struct SqlPlan {
+    tables: Vec<Table>,
+    query: Relation,
+}
+
+/// Refuses the name of a new table or view if one has it already.
+fn unique(
+    name: &Ident,
+    tables: &[Table],
+    views: &BTreeMap<String, Relation>,
+) -> Result<(), Mistake> {
+    if views.contains_key(&name.name) || tables.iter().any(|table| table.name == name.name) {
+        let message = format!("there is a table or view `{}` already", name.name);
+        return Err(Mistake::new(name.place.clone(), message, "names are unique"));
+    }
+    Ok(())
+}
+
+impl SqlPlan {
+    /// Reads a script: tables, views, and one query.
+    ///
+    /// # Errors
+    /// The first mistake, with its place in the text.
+    pub fn read(script: &str) -> Result<SqlPlan, Mistake> {
+        let (mut tables, mut named, mut query) = (Vec::<Table>::new(), BTreeMap::new(), None);
+        for statement in syntax::read(script)? {
+            match statement {
+                Statement::Table(definition) => {
+                    let table = Table::declare(&definition)?;
+                    unique(&definition.name, &tables, &named)?;
+                    tables.push(table);
+                }
+                Statement::View(name, of) => {
+                    unique(&name, &tables, &named)?;
+                    let planner = Planner { tables: &tables, named: &named, ends: false };
+                    let relation = planner.query(&of)?;
+                    named.insert(name.name, relation);
+                }
+                Statement::Query(of) => {
+                    let planner = Planner { tables: &tables, named: &named, ends: false };
+                    if query.replace(planner.query(&of)?).is_some() {
+                        let place = 0..script.len();
+                        let help = "use UNION ALL, or one scenario for each";
+                        return Err(Mistake::new(place, "there are several queries", help));
+                    }
+                }
+            }
+        }
+        let Some(mut query) = query else {
+            let help = "end with SELECT ... FROM ...";
+            return Err(Mistake::new(0..script.len(), "there is no query", help));
+        };
+        if let Some(column) = query.columns.iter().find(|column| column.role == Role::Proctime) {
+            let message = format!("`{}` is different in each run", column.name);
+            return Err(Mistake::new(0..script.len(), message, "use it only to sort rows"));
+        }
+        if !query.is_timed() {
+            tables.iter_mut().for_each(|table| table.watermark = None);
+        }
+        let columns = tables.iter().map(|table| vec![false; table.columns.len()]);
+        let (mut read, needed) = (columns.collect::<Vec<_>>(), vec![true; query.width()]);
+        trim(&mut query, &needed, &mut read);
+        tables.iter_mut().zip(read).for_each(|(table, needed)| table.need(needed));
+        for at in 0..tables.len() {
+            let others = || tables.iter().enumerate().filter(|(other, _)| *other != at);
+            let shares = others().any(|(_, other)| other.topic == tables[at].topic);
+            tables[at].shared = shares;
+        }
+        Ok(SqlPlan { tables, query })
+    }
+
+    /// Names and types of the columns of the result.
+    pub fn columns(&self) -> Vec<(String, String)> {
+        let columns = self.query.columns.iter();
+        columns.map(|column| (column.name.clone(), column.ty.to_string())).collect()
+    }
+
+    /// By how many milliseconds the watermark of a table is behind the time of its rows; none if it
+    /// has no watermark, or the query needs none.
+    pub fn watermark(&self, table: &str) -> Option<i64> {
+        let table = self.tables.iter().find(|other| other.name == table)?;
+        table.watermark.map(|(_, behind)| behind)
+    }
+
+    /// The topology that runs the query: a spout for each table, which has its name, and the sink
+    /// `publish`.
+    ///
+    /// # Errors
+    /// If an operator cannot work on these inputs.
+    pub fn topology(&self, name: &str) -> Result<TopologyBuilder, Mistake> {
+        physical::topology(name, &self.tables, &self.query)
+    }
+}

@@ -1,0 +1,213 @@
+//! All bolts of a topology, each as one task, without a cluster.
+
+use alloc::collections::VecDeque;
+use alloc::string::ToString;
+use alloc::vec::Vec;
+
+use smol_str::SmolStr;
+use stormglass_sim::time::Instant;
+
+use super::{BoltHarness, Emitted};
+use crate::api::component::{Collector, Outcome, Record, SpoutContext};
+use crate::api::foreign::ForeignRead;
+use crate::api::stream::DEFAULT_STREAM;
+use crate::api::time::LateTuple;
+use crate::api::topology::{Component, ComponentKind, Topology};
+use crate::api::value::Value;
+use crate::grouping::java;
+use crate::model::ids::{ComponentId, TaskId};
+use crate::state::Key;
+
+/// A topology whose records and watermarks are given by hand. All effects of one are out before
+/// the next.
+///
+/// ```
+/// # use stormglass_engine::api::builder::TopologyBuilder;
+/// # use stormglass_engine::api::component::{Outcome, Record, Spout, SpoutContext};
+/// # use stormglass_engine::api::harness::TopologyHarness;
+/// # use stormglass_engine::api::stream::Declarer;
+/// # use stormglass_engine::api::time::WatermarkStrategy;
+/// # use stormglass_engine::operators::window::{COUNT, Window};
+/// # use stormglass_sim::time::Span;
+/// #[derive(Clone, Debug)]
+/// struct Times;
+/// impl Spout for Times {
+///     fn declare(&self, declarer: &mut Declarer) {
+///         declarer.stream(&["page", "time"]);
+///     }
+///     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
+///         out.emit(&["home".into(), record.text.parse::<i64>().unwrap_or(0).into()]);
+///         Ok(())
+///     }
+/// }
+/// let mut builder = TopologyBuilder::new("views");
+/// let watermarks = WatermarkStrategy::bounded(Span::ZERO);
+/// builder.spout("times", Times, 1).watermarks("time", watermarks);
+/// let views = Window::tumbling(Span::secs(60)).aggregate(&["page"], "time", ("views", COUNT));
+/// builder.bolt("views", views, 1).fields("times", &["page"]);
+/// builder.sink("publish", 1).shuffle("views");
+///
+/// let mut topology = TopologyHarness::new(&builder.build().unwrap());
+/// topology.record("times", "59999").unwrap();
+/// topology.watermark("times", 59_999).unwrap();
+/// assert_eq!(topology.take_published()[0][4], 1.into());
+/// ```
+#[derive(Debug)]
+pub struct TopologyHarness {
+    topology: Topology,
+    /// By component; none of spouts and sinks.
+    bolts: Vec<Option<BoltHarness>>,
+    published: Vec<Vec<Value>>,
+}
+
+/// What a component has sent.
+enum Sent {
+    Tuple(Emitted),
+    Watermark(i64),
+}
+
+impl TopologyHarness {
+    /// A topology before its first record. Its components have one task each, whatever they say.
+    pub fn new(topology: &Topology) -> Self {
+        let mut topology = topology.clone();
+        for (task, component) in (1..).zip(&mut topology.components) {
+            (component.parallelism, component.first_task) = (1, TaskId(task));
+        }
+        let bolt = |component: &Component| {
+            let is_bolt = matches!(component.kind, ComponentKind::Bolt(_));
+            is_bolt.then(|| BoltHarness::of(topology.clone(), component.id))
+        };
+        let bolts = topology.components.iter().map(bolt).collect();
+        TopologyHarness { bolts, topology, published: Vec::new() }
+    }
+
+    /// What sinks have published since this was asked last, in order.
+    pub fn take_published(&mut self) -> Vec<Vec<Value>> {
+        core::mem::take(&mut self.published)
+    }
+
+    /// The tuples that bolts have reported with [`late`](crate::api::component::BoltContext::late).
+    pub fn late(&self) -> Vec<&LateTuple> {
+        self.bolts.iter().flatten().flat_map(|bolt| &bolt.said.late).collect()
+    }
+
+    /// Gives a record to a spout.
+    ///
+    /// # Errors
+    /// That of a spout or bolt.
+    ///
+    /// # Panics
+    /// If there is no such spout.
+    pub fn record(&mut self, spout: &str, text: &str) -> Outcome {
+        let component = self.topology.find(spout).expect("the topology has this spout");
+        let ComponentKind::Spout(spout) = &component.kind else { panic!("`{spout}` is no spout") };
+        let record = Record { arrival: Instant::ZERO, text: SmolStr::new(text) };
+        let mut tuples =
+            Tuples { task: component.first_task, emitted: Vec::new(), state: Value::Null };
+        let id = component.id;
+        spout.clone().next(&record, &mut tuples)?;
+        self.send(id, tuples.emitted.into_iter().map(Sent::Tuple).collect())
+    }
+
+    /// A spout says that no earlier time is expected.
+    ///
+    /// # Errors
+    /// That of a bolt.
+    ///
+    /// # Panics
+    /// If there is no such spout.
+    pub fn watermark(&mut self, spout: &str, time: i64) -> Outcome {
+        let id = self.topology.find(spout).expect("the topology has this spout").id;
+        self.send(id, Vec::from([Sent::Watermark(time)]))
+    }
+
+    /// What a tuple of an input reads of other components: by declaration, the row.
+    fn reads(&self, component: &Component, input: usize, values: &[Value]) -> Vec<Vec<Value>> {
+        let row = |read: &ForeignRead| {
+            let key: Key =
+                read.keys[input].iter().map(|at| values[usize::from(*at)].clone()).collect();
+            let owner = self.bolts[usize::from(read.component.0)].as_ref()?;
+            Some(owner.keyed.as_ref()?.peek(java::deep_hash_code(key.iter()), &key)?.to_vec())
+        };
+        component.reads.iter().map(|read| row(read).unwrap_or_default()).collect()
+    }
+
+    fn send(&mut self, from: ComponentId, sent: Vec<Sent>) -> Outcome {
+        let mut waiting: VecDeque<(ComponentId, Sent)> =
+            sent.into_iter().map(|sent| (from, sent)).collect();
+        while let Some((from, sent)) = waiting.pop_front() {
+            for component in &self.topology.components {
+                for (at, input) in component.inputs.iter().enumerate() {
+                    let stream = usize::from(input.stream.0);
+                    let fits = input.from == from
+                        && match &sent {
+                            Sent::Tuple(tuple) => {
+                                self.topology.component(from).streams[stream].name == tuple.stream
+                            }
+                            Sent::Watermark(_) => self.topology.is_timed(input),
+                        };
+                    if !fits {
+                        continue;
+                    }
+                    let found = match &sent {
+                        Sent::Tuple(tuple) => self.reads(component, at, &tuple.values),
+                        Sent::Watermark(_) => Vec::new(),
+                    };
+                    let Some(bolt) = &mut self.bolts[usize::from(component.id.0)] else {
+                        if let Sent::Tuple(tuple) = &sent {
+                            self.published.push(tuple.values.clone());
+                        }
+                        continue;
+                    };
+                    let before = bolt.now();
+                    bolt.found = found;
+                    match &sent {
+                        Sent::Tuple(tuple) => bolt.execute(at, &tuple.values)?,
+                        Sent::Watermark(time) => bolt.watermark((at, 0), *time)?,
+                    }
+                    let emitted = bolt.take_emitted().into_iter().map(Sent::Tuple);
+                    waiting.extend(emitted.map(|sent| (component.id, sent)));
+                    if bolt.now() > before {
+                        waiting.push_back((component.id, Sent::Watermark(bolt.now())));
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// What a spout emits for a record.
+struct Tuples {
+    task: TaskId,
+    emitted: Vec<Emitted>,
+    state: Value,
+}
+
+impl Collector for Tuples {
+    fn emit(&mut self, values: &[Value]) {
+        self.emit_to(DEFAULT_STREAM, values);
+    }
+    fn emit_to(&mut self, stream: &str, values: &[Value]) {
+        let (stream, values) = (stream.to_string(), values.to_vec());
+        self.emitted.push(Emitted { stream, values, anchor: None });
+    }
+    fn emit_direct(&mut self, _: TaskId, stream: &str, values: &[Value]) {
+        self.emit_to(stream, values);
+    }
+    fn task(&self) -> TaskId {
+        self.task
+    }
+    fn now(&mut self) -> Instant {
+        Instant::ZERO
+    }
+    fn random(&mut self) -> u64 {
+        0
+    }
+}
+
+impl SpoutContext for Tuples {
+    fn state(&mut self) -> &mut Value {
+        &mut self.state
+    }
+}

@@ -1,0 +1,15 @@
+//! External systems that a job reads and writes, a folder each.
+//!
+//! A folder has the `model` of the system, which is a state machine without I/O, and the processes
+//! and clients that use it in the simulated cluster.
+//!
+//! * [`kafka`], [`rabbitmq`], [`postgres`], [`cassandra`], [`hdfs`] and `s3`.
+//! * [`receiver`] is the process that all sinks write to. It hosts the sink side of the systems above.
+
+pub mod cassandra;
+pub mod hdfs;
+pub mod kafka;
+pub mod postgres;
+pub mod rabbitmq;
+pub mod receiver;
+pub(crate) mod s3;

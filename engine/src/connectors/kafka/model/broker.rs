@@ -1,0 +1,301 @@
+//! State of a broker, and the requests that it serves.
+
+use alloc::vec::Vec;
+
+use smol_str::SmolStr;
+use stormglass_sim::sorted::{SortedMap, SortedSet};
+
+use crate::connectors::kafka::model::error::{TopicError, TopicResult};
+use crate::connectors::kafka::model::groups::{ConsumerGroup, GroupMember, GroupProtocol};
+use crate::connectors::kafka::model::log::{BatchRefusal, ProducerBatch, TopicLog};
+use crate::connectors::kafka::model::record::{Marker, ProducerIdentity, TopicPartition};
+use crate::connectors::kafka::model::settings::{BrokerSettings, TimestampType, TopicSettings};
+use crate::connectors::kafka::model::transactions::{Participant, TransactionState, Transactions};
+use crate::planted::{PlantedBug, Switches};
+
+/// All topics of a broker, with its producers, transactions and consumer groups.
+///
+/// Times are milliseconds since 1970 on the broker's clock. A request for a topic or partition that
+/// does not exist fails with [`TopicError::UnknownTopicOrPartition`].
+#[derive(Clone, Debug, Default)]
+pub struct Topics {
+    settings: BrokerSettings,
+    topics: SortedMap<SmolStr, Topic>,
+    /// Number of topics that were created.
+    created: u64,
+    transactions: Transactions,
+    groups: SortedMap<SmolStr, ConsumerGroup>,
+    /// The planted bugs that are on.
+    pub planted: Switches,
+}
+
+/// A topic.
+#[derive(Clone, Debug)]
+pub struct Topic {
+    /// Differs from that of an earlier topic with the same name.
+    pub(super) id: u64,
+    /// They can be changed at any time.
+    pub settings: TopicSettings,
+    partitions: Vec<TopicLog>,
+}
+
+impl Topic {
+    /// Number of partitions.
+    pub const fn partitions(&self) -> u32 {
+        self.partitions.len() as u32
+    }
+}
+
+impl Topics {
+    /// A broker without topics.
+    pub fn new(settings: BrokerSettings) -> Self {
+        Topics { settings, ..Topics::default() }
+    }
+
+    /// Creates a topic. Fails if there is one with this name.
+    pub fn create(
+        &mut self,
+        name: &SmolStr,
+        partitions: u32,
+        settings: TopicSettings,
+        now: i64,
+    ) -> TopicResult {
+        if self.topics.contains_key(name) {
+            return Err(TopicError::TopicExists);
+        }
+        self.created += 1;
+        let partitions = (0..partitions).map(|_| TopicLog::new(now)).collect();
+        self.topics.insert(name.clone(), Topic { id: self.created, settings, partitions });
+        Ok(())
+    }
+
+    /// Deletes a topic with its records, and the offsets that groups have committed for it.
+    pub fn delete(&mut self, name: &SmolStr) -> TopicResult {
+        self.topics.remove(name).ok_or(TopicError::UnknownTopicOrPartition)?;
+        self.groups.values_mut().for_each(|group| group.forget_topic(name));
+        Ok(())
+    }
+
+    /// Raises the number of partitions of a topic. Fails if it would not rise.
+    pub fn add_partitions(&mut self, name: &SmolStr, count: u32, now: i64) -> TopicResult {
+        let partitions = &mut self.topic_mut(name)?.partitions;
+        if count as usize <= partitions.len() {
+            return Err(TopicError::InvalidPartitions);
+        }
+        partitions.resize_with(count as usize, || TopicLog::new(now));
+        Ok(())
+    }
+
+    /// A topic.
+    pub fn topic(&self, name: &SmolStr) -> TopicResult<&Topic> {
+        self.topics.get(name).ok_or(TopicError::UnknownTopicOrPartition)
+    }
+
+    /// A topic, to change its settings.
+    pub fn topic_mut(&mut self, name: &SmolStr) -> TopicResult<&mut Topic> {
+        self.topics.get_mut(name).ok_or(TopicError::UnknownTopicOrPartition)
+    }
+
+    /// The log of a partition, to read it.
+    pub fn log(&self, of: &TopicPartition) -> TopicResult<&TopicLog> {
+        let log = self.topic(&of.topic)?.partitions.get(of.partition as usize);
+        log.ok_or(TopicError::UnknownTopicOrPartition)
+    }
+
+    fn log_mut(&mut self, of: &TopicPartition) -> TopicResult<(&mut TopicLog, &TopicSettings)> {
+        let Topic { partitions, settings, .. } = self.topic_mut(&of.topic)?;
+        let log = partitions.get_mut(of.partition as usize);
+        Ok((log.ok_or(TopicError::UnknownTopicOrPartition)?, settings))
+    }
+
+    /// Deletes all records before an offset, none being the end. Returns the new beginning. Fails
+    /// if the offset is beyond the end, or the topic is only compacted.
+    pub fn delete_records(
+        &mut self,
+        partition: &TopicPartition,
+        before: Option<u64>,
+    ) -> TopicResult<u64> {
+        match self.log_mut(partition)? {
+            (log, settings) if settings.cleanup.delete => log.delete_records(before),
+            _ => Err(TopicError::PolicyViolation),
+        }
+    }
+
+    /// Registers a producer. With a transactional id it fences the producer that had the id before,
+    /// and aborts its transaction. `timeout` is its `transaction.timeout.ms`.
+    pub(super) fn start_producer(
+        &mut self,
+        transactional_id: Option<&SmolStr>,
+        timeout: i64,
+        now: i64,
+    ) -> ProducerIdentity {
+        let Some(id) = transactional_id else { return self.transactions.new_producer() };
+        let producer = self.transactions.start(id, timeout);
+        self.write_markers(now);
+        producer
+    }
+
+    /// Appends a batch. The partition joins the transaction, if there is one. Returns the offset of
+    /// the first record, and the broker's time if it replaced the timestamps.
+    ///
+    /// # Errors
+    /// If a record is not valid, or the producer's epoch or sequence number is not the next one.
+    pub(super) fn append(
+        &mut self,
+        partition: &TopicPartition,
+        batch: &ProducerBatch,
+        now: i64,
+    ) -> Result<(u64, Option<i64>), BatchRefusal> {
+        self.log(partition)?;
+        if let (Some(id), Some((producer, _))) = (&batch.transaction, batch.producer) {
+            self.write_markers(now);
+            let participant = Participant::Partition(partition.clone());
+            match self.transactions.add(id, producer, participant, now) {
+                // With a record this is no reason to give up: the transaction can be aborted.
+                Err(TopicError::ProducerFenced) => Err(TopicError::InvalidProducerEpoch)?,
+                added => added?,
+            }
+        }
+        let (log, settings) = self.log_mut(partition)?;
+        let time = (settings.timestamps == TimestampType::LogAppendTime).then_some(now);
+        Ok((log.append(batch, settings, now)?, time))
+    }
+
+    /// Adds a group's offset to a transaction. It counts when the transaction is committed.
+    ///
+    /// # Errors
+    /// If the producer was fenced, or the membership is outdated.
+    pub(super) fn append_offset(
+        &mut self,
+        (transactional_id, producer): (&SmolStr, ProducerIdentity),
+        member: &GroupMember,
+        (partition, offset): (&TopicPartition, u64),
+        now: i64,
+    ) -> TopicResult {
+        self.write_markers(now);
+        let participant = Participant::Group(member.group.clone());
+        self.transactions.add(transactional_id, producer, participant, now)?;
+        let group = self.groups.entry(member.group.clone()).or_default();
+        group.check(member, partition, true)?;
+        group.receive(Some(producer.id), partition.clone(), offset, now);
+        Ok(())
+    }
+
+    /// Commits or aborts a transaction, and returns the identity for the producer's next one.
+    /// Readers see the result after [`Topics::write_markers`].
+    ///
+    /// # Errors
+    /// If the producer was fenced, or the transaction has ended in another way.
+    pub(super) fn end_transaction(
+        &mut self,
+        transactional_id: &SmolStr,
+        producer: ProducerIdentity,
+        marker: Marker,
+    ) -> TopicResult<ProducerIdentity> {
+        self.transactions.end(transactional_id, producer, marker)
+    }
+
+    /// Appends the markers of all transactions that have ended. Kafka does so in the background, at
+    /// the latest when a producer continues.
+    pub fn write_markers(&mut self, now: i64) {
+        for decided in core::mem::take(&mut self.transactions.decided) {
+            let (producer, marker) = (decided.producer, decided.marker);
+            for participant in decided.participants {
+                match participant {
+                    Participant::Partition(partition) => {
+                        // A topic that was deleted needs no marker.
+                        if let Ok((log, settings)) = self.log_mut(&partition) {
+                            log.mark(producer, marker, settings, now);
+                        }
+                    }
+                    Participant::Group(group) => {
+                        let group = self.groups.entry(group).or_default();
+                        group.decide(producer.id, marker == Marker::Commit);
+                    }
+                }
+            }
+        }
+    }
+
+    /// State and epoch of a transactional id. Fails if no producer has used it.
+    pub fn transaction(&self, id: &SmolStr) -> TopicResult<(TransactionState, i16)> {
+        self.transactions.describe(id).ok_or(TopicError::TransactionalIdNotFound)
+    }
+
+    /// A consumer group, if it has ever had a member or an offset.
+    pub fn group(&self, name: &SmolStr) -> Option<&ConsumerGroup> {
+        self.groups.get(name)
+    }
+
+    /// Adds a member to a group, and shares out the partitions of its topics again.
+    pub(super) fn join_group(
+        &mut self,
+        group: &SmolStr,
+        member: &SmolStr,
+        protocol: GroupProtocol,
+        topics: SortedSet<SmolStr>,
+    ) {
+        self.groups.entry(group.clone()).or_default().join(member.clone(), protocol, topics);
+        self.share_out(group);
+    }
+
+    /// Removes a member from a group: it left, or its session expired.
+    pub(super) fn leave_group(&mut self, group: &SmolStr, member: &SmolStr, now: i64) {
+        self.groups.entry(group.clone()).or_default().leave(member, now);
+        self.share_out(group);
+    }
+
+    fn share_out(&mut self, group: &SmolStr) {
+        let topics = &self.topics;
+        let count = |name: &SmolStr| topics.get(name).map_or(0, Topic::partitions);
+        self.groups.entry(group.clone()).or_default().share_out(count);
+    }
+
+    /// Commits an offset for a group. Fails if the membership is outdated.
+    pub(super) fn commit_offset(
+        &mut self,
+        member: &GroupMember,
+        (partition, offset): (&TopicPartition, u64),
+        now: i64,
+    ) -> TopicResult {
+        let group = self.groups.entry(member.group.clone()).or_default();
+        group.check(member, partition, false)?;
+        group.receive(None, partition.clone(), offset, now);
+        Ok(())
+    }
+
+    /// Deletes old segments. Kafka does so every `log.retention.check.interval.ms` (5 minutes).
+    pub fn apply_retention(&mut self, now: i64) {
+        for Topic { partitions, settings, .. } in self.topics.values_mut() {
+            partitions.iter_mut().for_each(|log| log.apply_retention(settings, now));
+        }
+    }
+
+    /// Compacts partitions that have enough new records. Kafka looks for them every
+    /// `log.cleaner.backoff.ms` (15 seconds).
+    pub fn compact(&mut self, now: i64) {
+        let keeps_newest = !self.planted.has(PlantedBug::NewestRecordCompacted);
+        let compacted = self.topics.values_mut().filter(|topic| topic.settings.cleanup.compact);
+        for Topic { partitions, settings, .. } in compacted {
+            partitions.iter_mut().for_each(|log| log.compact(settings, keeps_newest, now));
+        }
+    }
+
+    /// Aborts transactions that take too long. Kafka looks for them every
+    /// `transaction.abort.timed.out.transaction.cleanup.interval.ms` (10 seconds).
+    pub fn abort_expired_transactions(&mut self, now: i64) {
+        self.transactions.expire(now);
+        self.write_markers(now);
+    }
+
+    /// Forgets idle producers, and offsets of groups without members. Kafka does so every 10
+    /// minutes.
+    pub fn forget_expired(&mut self, now: i64) {
+        let limit = now.saturating_sub(self.settings.producer_expiration);
+        for log in self.topics.values_mut().flat_map(|topic| &mut topic.partitions) {
+            log.producers.retain(|_, one| one.transaction.is_some() || one.timestamp > limit);
+        }
+        let retention = self.settings.offsets_retention.saturating_mul(60_000);
+        self.groups.values_mut().for_each(|group| group.expire(retention, now));
+    }
+}

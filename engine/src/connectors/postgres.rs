@@ -1,0 +1,6 @@
+//! PostgreSQL: the [`model`] of the database, `change_capture` for sources that read its log, and
+//! `sink_tables` for sinks that write to it.
+
+pub(crate) mod change_capture;
+pub mod model;
+pub(crate) mod sink_tables;

@@ -1,0 +1,6 @@
+//! Checkers of checkpoint storage: files, stores, tolerated failures and lost data.
+
+pub(crate) mod data_loss;
+pub(crate) mod files;
+pub(crate) mod store_memory;
+pub(crate) mod tolerated_failures;

@@ -1,0 +1,9 @@
+//! Checkers of the external systems, named like the connectors of the engine.
+
+pub(crate) mod cassandra;
+pub(crate) mod hdfs;
+pub(crate) mod kafka;
+pub(crate) mod lookups;
+pub(crate) mod postgres;
+pub(crate) mod rabbitmq_sink;
+pub(crate) mod rabbitmq_source;

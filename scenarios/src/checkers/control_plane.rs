@@ -1,0 +1,14 @@
+//! Checkers of the control plane: Raft, the failure detector, restarts, membership and fencing.
+
+pub(crate) mod availability;
+pub(crate) mod deactivation;
+pub(crate) mod false_suspicion;
+pub(crate) mod fencing;
+pub(crate) mod leader_term;
+pub(crate) mod linearizability;
+pub(crate) mod membership;
+pub(crate) mod missed_failure;
+pub(crate) mod raft;
+pub(crate) mod restart_delay;
+pub(crate) mod restart_reason;
+pub(crate) mod task_ownership;

@@ -1,0 +1,174 @@
+//! Hand-written histories: word count with one task of each component, on one partition. `count` is
+//! task 1, `publish` task 2, `words` task 3.
+
+use stormglass_engine::model::ids::{Child, Generation, KeyGroup};
+use stormglass_sim::time::Span;
+use stormglass_topologies::Registry;
+
+use super::*;
+use crate::checkers::finding::Witness;
+use crate::checkers::tests::conditions_of;
+use crate::checkers::tests::topologies::log;
+
+const G: Generation = Generation(1);
+const COUNT: TaskId = TaskId(1);
+const PUBLISH: TaskId = TaskId(2);
+const WORDS: TaskId = TaskId(3);
+/// The child number of a record's only tuple, and of the one that is made of it.
+const WORD: Child = Child::ROOT.step(0);
+const COUNTED: Child = WORD.step(0);
+/// Two workers.
+const A: NodeId = NodeId::new(0, 1);
+const B: NodeId = NodeId::new(1, 1);
+
+/// A history in the making, a millisecond a step.
+struct History {
+    judge: Changelog,
+    findings: Findings,
+    now: u64,
+}
+
+fn root(offset: u64) -> Root {
+    Root::new(Partition(0), offset)
+}
+
+impl History {
+    fn new() -> Self {
+        let mut builder = Registry::default().get("word-count").unwrap();
+        for name in ["words", "count", "publish"] {
+            assert!(builder.set_parallelism(name, 1));
+        }
+        let topology = Arc::new(builder.build().unwrap());
+        let judge = Changelog::new(&conditions_of(&topology, &log(1, 2)));
+        let mut history = History { judge, findings: Findings::default(), now: 0 };
+        history.begin(A, 0);
+        history
+    }
+    fn see(&mut self, node: NodeId, what: Observation) {
+        self.now += 1;
+        let at = Instant::ZERO + Span::millis(self.now);
+        self.findings.now = at;
+        match what {
+            Observation::Executed { .. } => {
+                self.judge.executed((at, node), &[what], &mut self.findings);
+            }
+            _ => self.judge.observed(&mut self.findings.at(Witness { at, node, what })),
+        }
+    }
+    fn acking(&mut self, acking: Acking) {
+        self.see(A, Observation::Acking(acking));
+    }
+    /// `count` begins on a worker with its state after so many tuples.
+    fn begin(&mut self, node: NodeId, tuples: u64) {
+        let began = Acking::Began { task: COUNT, generation: G, tuples };
+        self.see(node, Observation::Acking(began));
+    }
+    fn count(&mut self, node: NodeId, offset: u64) {
+        let (root, child, group) = (root(offset), WORD, Some(KeyGroup(0)));
+        let (task, from, generation) = (COUNT, WORDS, G);
+        self.see(node, Observation::Executed { task, from, generation, root, child, group });
+    }
+    fn commit(&mut self, task: TaskId, number: u64, tuples: u64) {
+        self.acking(Acking::Committed { task, number, tuples, waiting: 0 });
+    }
+    fn publish(&mut self, offset: u64) {
+        let (task, root, child) = (PUBLISH, root(offset), COUNTED);
+        let sink = self.judge.dataflow.topology.component_of(PUBLISH);
+        let print = self.judge.values.clone().publish(sink, TupleId { root, child });
+        let print = print.unwrap_or_default();
+        self.see(A, Observation::Appended { task, generation: G, root, child, print });
+    }
+    fn read(&mut self, next: u64) {
+        let component = self.judge.dataflow.topology.find("words").unwrap().id;
+        self.acking(Acking::Kept { component, next: root(next) });
+    }
+    fn found(&self) -> Vec<&Finding> {
+        self.findings.all().iter().map(|violation| &violation.finding).collect()
+    }
+}
+
+#[test]
+fn what_was_not_committed_may_be_consumed_again() {
+    let mut history = History::new();
+    history.read(2);
+    history.count(A, 0);
+    history.commit(COUNT, 0, 1);
+    history.count(A, 1);
+    // The worker is lost, and another one continues after the first tuple.
+    history.begin(B, 1);
+    history.count(B, 1);
+    history.commit(COUNT, 1, 2);
+    assert_eq!(history.found(), [] as [&Finding; 0]);
+}
+
+#[test]
+fn copies_commit_each_tuple_once() {
+    let mut history = History::new();
+    history.read(2);
+    history.begin(B, 0);
+    for node in [A, B] {
+        history.count(node, 0);
+    }
+    history.commit(COUNT, 0, 1);
+    history.count(B, 1);
+    history.commit(COUNT, 1, 2);
+    history.count(A, 1);
+    assert_eq!(history.found(), [] as [&Finding; 0]);
+}
+
+#[test]
+fn a_tuple_that_counts_in_two_transactions_is_found() {
+    let mut history = History::new();
+    history.read(1);
+    history.count(A, 0);
+    history.commit(COUNT, 0, 1);
+    history.count(A, 0);
+    history.commit(COUNT, 1, 2);
+    let (task, tuple) = (COUNT, TupleId { root: root(0), child: WORD });
+    // Its sender committed it once.
+    let (invented, twice) =
+        (Finding::NeverSent { task, tuple }, Finding::CommittedTwice { task, tuple });
+    assert_eq!(history.found(), [&invented, &twice]);
+}
+
+#[test]
+fn another_order_in_another_life_is_found() {
+    let mut history = History::new();
+    history.count(A, 0);
+    history.begin(B, 0);
+    history.count(B, 1);
+    let tuple = |offset| TupleId { root: root(offset), child: WORD };
+    let (tuple, expected) = (tuple(1), tuple(0));
+    assert_eq!(history.found(), [&Finding::OrderChanged { task: COUNT, tuple, expected }]);
+}
+
+#[test]
+fn records_that_reached_nobody_are_found_at_the_end() {
+    let mut history = History::new();
+    history.read(1);
+    let (partition, committed, records) = (Partition(0), 1, 2);
+    assert_eq!(history.judge.pending(), Some(Pending::Committed { partition, committed, records }));
+    history.read(2);
+    assert_eq!(history.judge.pending(), None);
+    history.count(A, 1);
+    history.commit(COUNT, 0, 1);
+    history.publish(1);
+    history.judge.finish(&mut history.findings);
+    let count = history.judge.dataflow.topology.find("count").unwrap().id;
+    let lost = Finding::RecordsWithoutEffect { component: count, records: 1, first: vec![root(0)] };
+    assert_eq!(history.found()[0], &lost);
+}
+
+#[test]
+fn what_is_announced_again_is_no_duplicate() {
+    let mut history = History::new();
+    history.commit(PUBLISH, 0, 1);
+    history.publish(0);
+    history.commit(PUBLISH, 0, 1);
+    history.publish(0);
+    assert_eq!(history.found(), [] as [&Finding; 0]);
+    history.commit(PUBLISH, 1, 2);
+    history.publish(0);
+    let tuple = TupleId { root: root(0), child: COUNTED };
+    assert_eq!(history.found(), [&Finding::CommittedTwice { task: PUBLISH, tuple }]);
+}

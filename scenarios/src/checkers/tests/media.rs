@@ -1,0 +1,149 @@
+//! The checkers of queues, growing files, nonces and counters, against histories written by hand.
+
+use stormglass_engine::connectors::cassandra::model::rows::RowKey;
+use stormglass_engine::connectors::rabbitmq::model::settings::QueueKind;
+use stormglass_engine::message::table::TableRequestId;
+use stormglass_engine::model::ids::{ComponentId, Generation, Partition, Root, TaskId};
+use stormglass_engine::observation::Resource;
+use stormglass_engine::observation::detail::Detail;
+use stormglass_engine::observation::growing::GrowingFileEvent;
+use stormglass_engine::observation::queue::Queueing;
+use stormglass_engine::observation::table::TableEvent;
+use stormglass_engine::observation::wire::WireEvent;
+use stormglass_format::scenario::Medium;
+use stormglass_topologies::Registry;
+
+use super::*;
+use crate::checkers::checker::{Checker, Findings};
+use crate::checkers::connectors::cassandra::TableUpdates;
+use crate::checkers::connectors::hdfs::GrowingFiles;
+use crate::checkers::connectors::rabbitmq_source::Queues;
+use crate::checkers::data_plane::nonces::Nonces;
+use crate::checkers::finding::{Finding, Witness};
+
+const NODE: NodeId = NodeId::new(1, 1);
+
+/// A word count over one partition with three records.
+fn run(change: impl FnOnce(&mut Scenario)) -> Conditions {
+    let topology = Arc::new(Registry::default().get("word-count").unwrap().build().unwrap());
+    with(conditions_of(&topology, &topologies::log(1, 3)), change)
+}
+
+/// The name of the first finding of a checker in a history.
+fn found(
+    mut checker: impl Checker,
+    history: impl IntoIterator<Item = Observation>,
+) -> Option<&'static str> {
+    let mut findings = Findings::default();
+    for what in history {
+        checker.observed(&mut findings.at(Witness { at: Instant::ZERO, node: NODE, what }));
+    }
+    findings.all().first().map(|violation| match &violation.finding {
+        Finding::Cluster { what, .. } => what.name(),
+        other => other.name(),
+    })
+}
+
+#[test]
+fn a_queue_delivers_in_order_and_never_what_is_done() {
+    let queue = |kind, single| {
+        run(|scenario| {
+            scenario.input.medium = Medium::Queue;
+            (scenario.queue.kind, scenario.queue.single_active_consumer) = (kind, single);
+        })
+    };
+    let (classic, quorum) = (queue(QueueKind::Classic, false), queue(QueueKind::Quorum, false));
+    let single = queue(QueueKind::Classic, true);
+    let spout = classic.dataflow.topology.find("words").unwrap();
+    let (component, root) = (spout.id, |offset| Root::new(Partition(0), offset));
+    let to = |reader: u16, offset, returns| {
+        let (task, generation) = (TaskId(spout.first_task.0 + reader), Generation(1));
+        Observation::Queue(Queueing::Delivered { task, generation, root: root(offset), returns })
+    };
+    let returned = Observation::Queue(Queueing::Returned { component, root: root(0) });
+    let settled = Observation::Queue(Queueing::Settled { component, root: root(0) });
+    let done = Observation::Queue(Queueing::Acknowledged { component, root: root(0) });
+    let restart = Observation::ServiceReturned { resource: Resource::Broker, incarnation: 2 };
+    let table: [(&Conditions, &[Observation], Option<&str>); 9] = [
+        (&classic, &[to(0, 0, 0), to(1, 1, 0), returned, to(1, 0, 1), done, to(0, 2, 0)], None),
+        (&classic, &[to(0, 1, 0)], Some("out-of-turn")),
+        (&classic, &[to(0, 0, 0), returned, to(0, 1, 0)], Some("out-of-turn")),
+        (&quorum, &[to(0, 0, 0), returned, to(0, 1, 0), to(0, 0, 1)], None),
+        (&quorum, &[to(0, 0, 0), to(0, 2, 0)], Some("out-of-turn")),
+        (&classic, &[to(0, 0, 0), settled, restart, to(0, 0, 1)], None),
+        (&classic, &[to(0, 0, 0), settled, done, restart, to(0, 0, 1)], Some("delivered-again")),
+        (&single, &[to(0, 0, 0), to(1, 1, 0)], Some("two-active-readers")),
+        (&single, &[to(0, 0, 0), returned, to(1, 0, 1)], None),
+    ];
+    for (run, history, expected) in table {
+        assert_eq!(found(Queues::new(run), history.iter().copied()), expected, "{history:?}");
+    }
+}
+
+#[test]
+fn a_growing_file_has_one_writer_and_keeps_its_records() {
+    use GrowingFileEvent as E;
+    let folder = Partition(0);
+    let leased = |lease| E::Leased { folder, lease };
+    let appended = |lease, from, to| E::Appended { folder, lease, from, to };
+    let recovered = |end| E::Recovered { folder, end };
+    let located = |to| E::Located { task: TaskId(1), folder, to };
+    let created = |lease, from| E::Created { folder, lease, from };
+    let completed = |lease, to| E::Completed { folder, lease, to };
+    let first = appended(1, 0, 5);
+    let table: [(bool, &[GrowingFileEvent], Option<&str>); 11] = [
+        (false, &[leased(1), first, recovered(5), leased(2), appended(2, 5, 7), located(7)], None),
+        (false, &[leased(1), leased(2), first], Some("appended-without-lease")),
+        (false, &[leased(1), first, appended(1, 4, 7)], Some("appended-elsewhere")),
+        (false, &[leased(1), first, recovered(3)], Some("appended-lost")),
+        (false, &[leased(1), first, located(6)], Some("read-too-early")),
+        (true, &[created(1, 0), first, recovered(0), created(2, 0)], None),
+        (true, &[created(1, 0), first, recovered(3)], Some("appended-lost")),
+        (true, &[created(1, 0), first, located(5)], Some("read-too-early")),
+        (true, &[created(1, 0), first, completed(1, 5), created(2, 4)], Some("appended-lost")),
+        (true, &[created(1, 0), created(2, 0), completed(1, 5)], Some("appended-without-lease")),
+        (true, &[completed(1, 5), E::FoundComplete { folder, end: 0 }], Some("rename-lost")),
+    ];
+    for (renames, history, expected) in table {
+        let checker = GrowingFiles::new(&run(|scenario| scenario.files.rename = renames));
+        let observations = history.iter().copied().map(Observation::GrowingFile);
+        assert_eq!(found(checker, observations), expected, "{history:?}");
+    }
+}
+
+#[test]
+fn nonces_rise_within_each_life() {
+    let found = |history: &[(u32, u64)]| {
+        let sealed =
+            |&(nonce_life, count)| Observation::Wire(WireEvent::Sealed { nonce_life, count });
+        found(Nonces::default(), history.iter().map(sealed))
+    };
+    assert_eq!(found(&[(1, 0), (1, 1), (1, 5), (2, 0)]), None);
+    assert_eq!(found(&[(1, 0), (1, 0)]), Some("nonce-again"));
+    assert_eq!(found(&[(1, 0), (1, 1), (2, 0), (1, 0)]), Some("nonce-again"));
+}
+
+#[test]
+fn a_counter_counts_a_copy_only_if_its_node_has_restarted() {
+    // One increment of 10 is sent. The node takes it in these incarnations.
+    let read = |incarnations: &[u32], value| {
+        let (table, key, number) = (ComponentId(0), 7, 10);
+        let mut checker = TableUpdates::new(&run(|_| {}));
+        for &incarnation in incarnations {
+            let request = (NODE, TableRequestId { life: 1, number: 1 }, 0);
+            let counter = RowKey { table, key };
+            checker.on_detail(NODE, &Detail::Increment { request, incarnation, counter, number });
+        }
+        let history = [
+            TableEvent::IncrementSent { table, key, number },
+            TableEvent::CounterAsked { request: 2, table, key },
+            TableEvent::CounterRead { request: 2, table, key, value },
+        ];
+        found(checker, history.map(Observation::Table))
+    };
+    assert_eq!(read(&[1], 10), None);
+    assert_eq!(read(&[1], 20), Some("counter-off"));
+    assert_eq!(read(&[1, 1], 20), Some("counter-off"));
+    assert_eq!(read(&[1, 2], 20), None);
+    assert_eq!(read(&[1, 2], 30), Some("counter-off"));
+}

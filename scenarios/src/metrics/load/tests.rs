@@ -1,0 +1,75 @@
+use std::sync::Arc;
+
+use stormglass_format::units::Between;
+use stormglass_topologies::words;
+
+use super::*;
+
+fn second(at: u64) -> Instant {
+    Instant::ZERO + Span::secs(at)
+}
+
+/// One task of `count` has three times the work of the other, in 10 s.
+#[test]
+fn the_tasks_of_a_component_are_told_apart() {
+    let mut builder = words::topology();
+    assert!(builder.set_parallelism("count", 2) && builder.set_cpu("count", Span::millis(1)));
+    let storm = Between { min: second(1), max: second(11) };
+    let mut useful = Useful::new(&Arc::new(builder.build().unwrap()), storm);
+    useful.executed(TaskId(1), 3_000);
+    useful.executed(TaskId(2), 1_000);
+    let load = Load {
+        looks: 100,
+        worked_until: second(15),
+        held_up: vec![0, 25],
+        waiting: vec![600, 50],
+        ..Load::default()
+    };
+    let facts = load.facts(second(5), &useful);
+    let count = &facts[0];
+    let [first, second] = count.by_task[..] else { panic!("{count:#?}") };
+    assert_eq!((first.busy, second.busy), (300_000, 100_000));
+    assert_eq!((count.busiest, count.all.busy), (300_000, 200_000));
+    assert_eq!((second.back_pressured, count.all.back_pressured), (250_000, 250_000));
+    assert_eq!((first.throughput, count.all.throughput), (300_000, 400_000));
+    assert_eq!((first.waiting, second.waiting, count.all.waiting), (6, 0, 6));
+    // 6 of 300 a second, and half a tuple of 100 a second.
+    assert_eq!((first.wait, second.wait), (Span::millis(20), Span::millis(5)));
+}
+
+#[test]
+fn stores_that_write_all_the_time_need_more_of_it() {
+    let mut load = Load::default();
+    let storing = |load: &Load| load.storing(Span::secs(1));
+    for stored in (0..9).map(|n| n * 1_000) {
+        assert_eq!(storing(&load), None);
+        load.look_at_devices((second(5), 0), [].into_iter(), stored);
+    }
+    assert_eq!(storing(&load), Some(8_888));
+    (0..9).for_each(|_| load.look_at_devices((second(5), 0), [].into_iter(), 8_000));
+    assert_eq!(storing(&load), Some(4_444), "a second without a byte is no rest");
+    (0..9).for_each(|_| load.look_at_devices((second(5), 0), [].into_iter(), 8_000));
+    assert_eq!(storing(&load), None);
+}
+
+#[test]
+fn a_device_without_rest_is_busy_at_more_than_nine_of_ten_looks() {
+    let disk = (MachineId(3), Device::Disk);
+    let look = |load: &mut Load, since, completed, busy: bool| {
+        let devices = [disk].into_iter().filter(|_| busy);
+        load.look_at_devices((second(since), completed), devices, 0);
+    };
+    let found = |load: &Load| load.without_rest(Span::secs(1));
+    let mut load = Load::default();
+    (0..10).for_each(|n| look(&mut load, 5, 0, n > 0));
+    assert_eq!(found(&load), None);
+    look(&mut load, 5, 0, true);
+    assert_eq!(found(&load), Some(disk));
+    // A fault has healed since, or a checkpoint has completed: something else keeps the job.
+    for (since, completed) in [(6, 0), (6, 1)] {
+        (0..9).for_each(|_| look(&mut load, since, completed, true));
+        assert_eq!(found(&load), None);
+        look(&mut load, since, completed, true);
+        assert_eq!(found(&load), Some(disk));
+    }
+}

@@ -1,0 +1,197 @@
+//! The checks of a run: which of them ran, why the others did not, and warnings about the job.
+
+use stormglass_format::scenario::Threshold;
+use stormglass_format::units::names;
+use stormglass_sim::time::Span;
+
+use super::{RunOutcome, Verdict};
+use crate::checkers::finding::{Invariant, Name, Subject, UserText, named};
+
+names! {
+    /// A part of the verdict.
+    CheckKind, "a check", "checks":
+    /// Every record has its effect.
+    NoLoss = "no-loss",
+    /// No record has its effect twice.
+    NoDuplicate = "no-duplicate",
+    /// Saved state equals that of the oracle, which runs the same spouts and bolts.
+    State = "state",
+    /// Published outputs equal those of the oracle.
+    Outputs = "outputs",
+    /// State or outputs that the topology declares commutative are the same in another order.
+    AnyOrder = "any-order",
+    /// The table of a sink equals the one that is computed from the whole input without bolts.
+    WholeInput = "whole-input",
+    /// The table of a sink equals the file of expected rows that the scenario names.
+    ExpectedRows = "expected-rows",
+    /// The copy of a database's tables equals them.
+    View = "view",
+    /// The invariants of coordinators, workers, brokers and stores.
+    Cluster = "cluster",
+    /// The thresholds of the scenario.
+    Thresholds = "thresholds",
+}
+
+/// A check, and whether it ran. Failures of checks that ran are in the verdict.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CheckFacts {
+    /// The check.
+    pub check: CheckKind,
+    /// The sink, metric or submitted topology that it is about, unless it is about the whole job.
+    pub subject: Option<String>,
+    /// The reason, if it did not run.
+    pub skipped: Option<Skipped>,
+}
+
+named! {
+    /// The reason why a check did not run.
+    Skipped:
+    /// The guarantee of the scenario does not include it.
+    NotClaimed { guarantee: Name } = "not-claimed": "{guarantee} does not promise it",
+    /// The recovery mechanism repeats or loses effects by design.
+    NoOracle = "no-oracle":
+        "the oracle needs exactly-once processing, which this kind of recovery does not give",
+    /// With changelogs, state is not observed.
+    StateNotObserved = "state-not-observed":
+        "state in changelogs is checked only through the outputs that it leads to",
+    /// The oracle for changelogs cannot repeat what the job did.
+    NotRepeated = "not-repeated":
+        "with changelogs the oracle cannot repeat timers, clocks, random numbers or custom \
+        groupings",
+    /// Only runs with exactly-once checkpoints are evaluated in another order.
+    NeedsCheckpoints = "needs-checkpoints": "it needs exactly-once checkpoints or micro-batches",
+    /// The oracle cannot know what to expect after a violation.
+    AfterViolation = "after-violation": "the oracle stopped at the first violation",
+    /// Faults destroyed checkpoints.
+    CheckpointsLost = "checkpoints-lost": "faults destroyed every checkpoint",
+    /// The job ended early, or did not finish.
+    Unfinished = "unfinished": "the job did not process its whole input",
+    /// The run ended with a panic or at a limit, before the checks of its end.
+    CutShort = "cut-short": "the run was cut short, and checked only up to there",
+    /// The verdict was decided without it.
+    AlreadyDecided = "already-decided": "the run is broken or not judged",
+    /// Event time does not reach its end.
+    Endless = "endless": "the input is endless, so some results still wait for event time",
+    /// Windows opened again after a restart.
+    Reopened = "reopened": "windows opened again, because event time began anew after a restart",
+    /// After a restart without event time, bolts cannot tell which records are late.
+    EventTimeLost = "event-time-lost":
+        "event time began anew after a restart (`checkpoint.event-time`), so late records may \
+        have passed unnoticed",
+    /// The watermark of a bolt passed results of the bolt before it.
+    Overtaken = "overtaken": "results of timers were late for the bolt after them",
+    /// User code asked for the time or for a random number.
+    UsesClock = "uses-clock": "a spout or bolt uses the clock or random numbers",
+    /// User code fails in the other order.
+    FailsInOtherOrder { error: UserText } = "fails-in-other-order":
+        "a spout or bolt fails in the other order: {error}",
+    /// Compaction removed records that may have been late.
+    Compacted = "compacted": "it is unknown which of the compacted records would have been late",
+    /// Effects were repeated or lost, as the guarantee allows.
+    EffectsRepeated { restarts: u64, replayed: u64 } = "effects-repeated":
+        "after {restarts:restart} and {replayed:replayed record} the guarantee allows other \
+        results",
+    /// The topology has no second computation of this result.
+    NoReference = "no-reference":
+        "there is no `whole_input`, so a mistake in the job's own logic is not found",
+    /// The second computation gave no result.
+    Abstained { reason: UserText } = "abstained": "{reason}",
+    /// The metric of a threshold was never measured.
+    NoSample = "no-sample": "the run has no sample of it",
+    /// A checker of the cluster gave up.
+    Undecided = "undecided": "the operations on a register have too many possible orders",
+}
+
+named! {
+    /// Something that breaks no invariant, but that the author of a job probably did not intend.
+    Warning:
+    /// A sink has published nothing from an input with records.
+    NothingPublished { sink: Name, records: u64 } = "nothing-published":
+        "{sink} published nothing from {records:record}",
+    /// One partition held the watermark of a bolt while others advanced.
+    WatermarkStood { bolt: Name, time: Span, spout: Name, topic: Name,
+        partition: u16, newest: Option<Name>, idles: bool } = "watermark-stood":
+        "the watermark of {bolt} stood still for {time}, because {spout} read {newest:no event \
+        time after *|no event time} from partition {partition} of topic {topic}{idles:|; an idle \
+        timeout (`scan.watermark.idle-timeout`, `.idle_after(..)`) passes over a \
+        partition without records}",
+    /// At the end of an endless input, one partition holds the watermark of a bolt.
+    WatermarkStands { bolt: Name, waiting: u64, spout: Name, topic: Name,
+        partition: u16, newest: Option<Name>, idles: bool } = "watermark-stands":
+        "the watermark of {bolt} stands still with {waiting:record} ahead of it, because {spout} \
+        read {newest:no event time after *|no event time} from partition {partition} of topic \
+        {topic}{idles:|; an idle timeout (`scan.watermark.idle-timeout`, \
+        `.idle_after(..)`) passes over a partition without records}",
+    /// A planted bug was switched on, and its code never ran.
+    BugNotReached { bug: Name } = "bug-not-reached":
+        "the planted bug {bug} was never reached, so this run says nothing about it",
+    /// A planted bug acted, and no invariant was broken.
+    BugNotNoticed { bug: Name, times: u64 } = "bug-not-noticed":
+        "the planted bug {bug} was reached {times:time}, and broke no invariant",
+}
+
+impl Warning {
+    /// The same about a submitted topology: its sink or bolt is named `TOPOLOGY/COMPONENT`.
+    pub(crate) fn within(mut self, topology: &str) -> Warning {
+        if let Warning::NothingPublished { sink: name, .. }
+        | Warning::WatermarkStood { bolt: name, .. }
+        | Warning::WatermarkStands { bolt: name, .. } = &mut self
+        {
+            name.0.insert_str(0, &format!("{topology}/"));
+        }
+        self
+    }
+}
+
+impl CheckFacts {
+    /// A check of the whole job.
+    pub fn new(check: CheckKind, result: Result<(), Skipped>) -> CheckFacts {
+        CheckFacts { check, subject: None, skipped: result.err() }
+    }
+    /// The same check of one sink or metric.
+    #[must_use]
+    pub fn of(self, subject: &str) -> CheckFacts {
+        CheckFacts { subject: Some(subject.to_string()), ..self }
+    }
+}
+
+impl RunOutcome {
+    /// Lists the check of thresholds, once the verdict is known.
+    pub(crate) fn note_thresholds(&mut self, thresholds: &[Threshold]) {
+        let missed =
+            self.violations().first().map(|of| of.invariant()) == Some(Invariant::Threshold);
+        for threshold in thresholds {
+            let subject = Subject::Metric(threshold.metric);
+            let result = match self.metric(threshold.metric) {
+                _ if self.violations().iter().any(|of| of.subject == subject) => Ok(()),
+                _ if !missed && self.verdict != Verdict::Holds => Err(Skipped::AlreadyDecided),
+                None => Err(Skipped::NoSample),
+                Some(_) => Ok(()),
+            };
+            self.checks
+                .push(CheckFacts::new(CheckKind::Thresholds, result).of(threshold.metric.name()));
+        }
+    }
+    /// Whether a check ran, at least for one of its subjects.
+    pub fn checked(&self, check: CheckKind) -> bool {
+        self.checks.iter().any(|of| of.check == check && of.skipped.is_none())
+    }
+    /// The reason why a table was not compared, although the topology can compute it from the whole
+    /// input or the scenario has its expected rows; or why no comparison of any kind was made,
+    /// although the recovery mechanism has an oracle.
+    pub fn uncompared(&self) -> Option<&Skipped> {
+        let of_tables = [CheckKind::WholeInput, CheckKind::ExpectedRows];
+        let all = self.checks.iter().filter(|of| of_tables.contains(&of.check));
+        let mut skipped = all.filter_map(|of| of.skipped.as_ref());
+        skipped.find(|why| **why != Skipped::NoReference).or_else(|| {
+            let is_compared = of_tables.iter().any(|check| self.checked(*check));
+            let is_due =
+                |why: &&Skipped| !matches!(why, Skipped::NoOracle | Skipped::NotClaimed { .. });
+            self.skipped(CheckKind::Outputs).filter(is_due).filter(|_| !is_compared)
+        })
+    }
+    /// The reason why a check did not run, for the first subject for which it did not.
+    pub fn skipped(&self, check: CheckKind) -> Option<&Skipped> {
+        self.checks.iter().filter(|of| of.check == check).find_map(|of| of.skipped.as_ref())
+    }
+}

@@ -1,0 +1,221 @@
+//! Restarts of a job, and its recoveries from faults.
+//!
+//! Every run lists its restarts. Recoveries need a second run, without faults, and are measured
+//! only on request (see [`Setup::recovery_time`](crate::run::Setup::recovery_time)).
+
+use serde::ser::SerializeMap;
+use serde::{Serialize, Serializer};
+use stormglass_engine::observation::{AbortReason, Suspicion};
+use stormglass_format::scenario::UnknownRecovery;
+use stormglass_sim::time::{Instant, Span};
+
+use super::{abort_name, instant, span, suspicion_name};
+use crate::checkers::finding::Name;
+
+/// One restart: a generation after the first one. Its phases follow one another from `began`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct RestartFacts {
+    /// The generation that it started.
+    pub generation: u32,
+    /// Why the job restarted.
+    #[serde(flatten)]
+    pub reason: RestartReason,
+    /// The number of the fault that caused it, if one did.
+    pub fault: Option<usize>,
+    /// The checkpoint that it restored, if there was one.
+    pub checkpoint: Option<u32>,
+    /// Time of the failure, or of the decision for a planned restart.
+    #[serde(rename = "began_ns", serialize_with = "instant")]
+    pub began: Instant,
+    /// Until a coordinator noticed the failure.
+    #[serde(rename = "detection_ns", serialize_with = "span")]
+    pub detection: Span,
+    /// Until the new generation was decided.
+    #[serde(rename = "decision_ns", serialize_with = "span")]
+    pub decision: Span,
+    /// Until the last task had its state.
+    #[serde(rename = "restore_ns", serialize_with = "span")]
+    pub restore: Span,
+    /// Until the records that had been read since the restored offsets were processed again.
+    #[serde(rename = "replay_ns", serialize_with = "span")]
+    pub replay: Span,
+    /// Whether the next restart or the end of the run came before the end of the replay.
+    pub interrupted: bool,
+}
+
+impl RestartFacts {
+    /// When the new generation was decided.
+    pub fn decided(&self) -> Instant {
+        self.began + self.detection + self.decision
+    }
+    /// Time from the failure until all tasks had their state.
+    pub fn downtime(&self) -> Span {
+        self.detection + self.decision + self.restore
+    }
+    /// When its last phase ended.
+    pub fn end(&self) -> Instant {
+        self.began + self.downtime() + self.replay
+    }
+}
+
+/// Why a job restarted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RestartReason {
+    /// The coordinator suspected this worker.
+    Suspected(Name, Suspicion),
+    /// More checkpoints failed than are tolerated, the last one for this reason.
+    CheckpointFailed(AbortReason),
+    /// The checkpoint to restore was unreadable.
+    CheckpointUnreadable,
+    /// A new leading coordinator did not find the job running on all its workers.
+    NewLeader,
+    /// An operator asked for other workers or executors.
+    Operation,
+    /// Workers had returned, and the tasks were spread over them (`cluster.spread-tasks`).
+    Spread,
+    /// The scheduler moved tasks away from busy workers.
+    Load,
+    /// Nothing that was observed explains it: the invariant `no-needless-restart` is broken.
+    Unexplained,
+}
+
+impl RestartReason {
+    /// The name, for programs.
+    pub const fn name(&self) -> &'static str {
+        match self {
+            RestartReason::Suspected(_, why) => suspicion_name(*why),
+            RestartReason::CheckpointFailed(_) => "checkpoint-failed",
+            RestartReason::CheckpointUnreadable => "checkpoint-unreadable",
+            RestartReason::NewLeader => "new-leader",
+            RestartReason::Operation => "operation",
+            RestartReason::Spread => "spread",
+            RestartReason::Load => "load",
+            RestartReason::Unexplained => "unexplained",
+        }
+    }
+
+    /// Whether the job had failed, as opposed to a restart of a healthy job.
+    pub const fn is_failure(&self) -> bool {
+        use RestartReason::{Load, Operation, Spread, Unexplained};
+        !matches!(self, Operation | Spread | Load | Unexplained)
+    }
+}
+
+impl Serialize for RestartReason {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        let mut map = to.serialize_map(None)?;
+        map.serialize_entry("reason", self.name())?;
+        match self {
+            RestartReason::Suspected(worker, _) => map.serialize_entry("suspected", worker)?,
+            RestartReason::CheckpointFailed(why) => {
+                map.serialize_entry("aborted", abort_name(*why))?;
+            }
+            _ => {}
+        }
+        map.end()
+    }
+}
+
+/// One recovery: from a fault until outputs are as timely as those of the same job without faults.
+/// Faults and restarts that come before its end are part of it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecoveryFacts {
+    /// The number of the fault with which it began; none if it began with a restart of another
+    /// cause.
+    pub fault: Option<usize>,
+    /// When it began.
+    pub began: Instant,
+    /// The generations that were started during it.
+    pub generations: Vec<u32>,
+    /// Detection, decision, restore, replay and catch-up after each of its restarts, in the order
+    /// of time and without gaps. A delay without a restart is an entry that is all catch-up.
+    pub stages: Vec<[Span; 5]>,
+    /// Whether the last record had arrived before its end: with more input it may last longer.
+    pub outlasts_input: bool,
+    /// Why its end is unknown, if it is. Its phases then end with the run.
+    pub unknown: Option<UnknownRecovery>,
+}
+
+impl RecoveryFacts {
+    /// The time spent in each phase: detection, decision, restore, replay, catch-up.
+    pub fn phases(&self) -> [Span; 5] {
+        std::array::from_fn(|phase| self.stages.iter().fold(Span::ZERO, |sum, of| sum + of[phase]))
+    }
+    /// Each phase of each stage: its number among the five, its beginning and its length.
+    pub fn course(&self) -> impl Iterator<Item = (usize, Instant, Span)> {
+        let phases = self.stages.iter().flat_map(|stage| stage.iter().enumerate());
+        phases.scan(self.began, |from, (phase, length)| {
+            Some((phase, std::mem::replace(from, *from + *length), *length))
+        })
+    }
+    /// The sum of its phases: the recovery time, unless that is unknown.
+    pub fn length(&self) -> Span {
+        self.phases().into_iter().fold(Span::ZERO, |sum, phase| sum + phase)
+    }
+    /// The recovery time.
+    pub fn time(&self) -> RecoveryTime {
+        self.unknown.map_or_else(|| RecoveryTime::Known(self.length()), RecoveryTime::Unknown)
+    }
+}
+
+impl Serialize for RecoveryFacts {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        let mut map = to.serialize_map(None)?;
+        map.serialize_entry("fault", &self.fault)?;
+        map.serialize_entry("began_ns", &self.began.nanos())?;
+        map.serialize_entry("generations", &self.generations)?;
+        let names = ["detection_ns", "decision_ns", "restore_ns", "replay_ns", "catch_up_ns"];
+        for (name, phase) in names.into_iter().zip(self.phases()) {
+            map.serialize_entry(name, &phase.as_nanos())?;
+        }
+        self.time().serialize_into(&mut map)?;
+        map.serialize_entry("outlasts_input", &self.outlasts_input)?;
+        map.end()
+    }
+}
+
+/// The recovery time of a run, which is that of its longest recovery.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecoveryTime {
+    /// Nobody asked for it.
+    NotMeasured,
+    /// No fault took effect, and the job did not fail.
+    NoFaults,
+    /// The time; zero if the faults neither stopped the job nor delayed an output.
+    Known(Span),
+    /// The time cannot be measured.
+    Unknown(UnknownRecovery),
+}
+
+impl RecoveryTime {
+    /// The time, if it is known.
+    pub const fn known(self) -> Option<Span> {
+        match self {
+            RecoveryTime::Known(time) => Some(time),
+            _ => None,
+        }
+    }
+
+    /// The reason, if it is unknown.
+    pub const fn unknown(self) -> Option<UnknownRecovery> {
+        match self {
+            RecoveryTime::Unknown(why) => Some(why),
+            _ => None,
+        }
+    }
+
+    fn serialize_into<M: SerializeMap>(self, map: &mut M) -> Result<(), M::Error> {
+        if self != RecoveryTime::NotMeasured {
+            map.serialize_entry("recovery_time_ns", &self.known().map(Span::as_nanos))?;
+        }
+        self.unknown().map_or(Ok(()), |why| map.serialize_entry("recovery_time_unknown", &why))
+    }
+}
+
+impl Serialize for RecoveryTime {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        let mut map = to.serialize_map(None)?;
+        self.serialize_into(&mut map)?;
+        map.end()
+    }
+}

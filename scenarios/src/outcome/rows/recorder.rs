@@ -1,0 +1,478 @@
+//! Collects the rows that sinks make visible.
+//!
+//! Observations say which outputs become visible, and when, but have only the fingerprints of their
+//! values. The values come from the batches that sink tasks show when they execute them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Topology};
+use stormglass_engine::api::value::{Value, fingerprint};
+use stormglass_engine::message::Data;
+use stormglass_engine::model::ids::{CheckpointId, Child, ComponentId, Generation, Root, TaskId};
+use stormglass_engine::observation::acking::Acking;
+use stormglass_engine::observation::queue::Queueing;
+use stormglass_engine::observation::table::TableEvent;
+use stormglass_engine::observation::{Observation, Resource};
+use stormglass_engine::operators::changes::RowKind;
+use stormglass_format::scenario::Scenario;
+use stormglass_sim::hash;
+use stormglass_sim::time::Instant;
+
+use super::{FIRST_ROWS, PublishedRow, RowField, SinkRows, VisibleChange};
+
+/// A transaction: the sink task, its generation, and the checkpoint that ends it.
+type TransactionName = (TaskId, Generation, CheckpointId);
+/// An output: the fingerprint of its values, and its tuple.
+type OutputId = (u64, Root, Child);
+
+/// All fields of an input, and those after the kind of change if it has one.
+type InputFields = (Arc<[RowField]>, Option<Arc<[RowField]>>);
+
+/// Collects the rows of all sinks of a topology.
+#[derive(Clone, Debug)]
+pub(crate) struct RowRecorder {
+    topology: Arc<Topology>,
+    /// By component; none of spouts and bolts.
+    sinks: Vec<Option<SinkRecorder>>,
+    /// Outputs of transactions that are not visible yet.
+    staged: BTreeMap<TransactionName, Vec<OutputId>>,
+    /// Transactions that are visible. A receiver that restarts may report them again.
+    published: BTreeSet<TransactionName>,
+    /// With changelogs, the same by task: the number of a transaction and of an output in it.
+    announced: BTreeMap<TaskId, Announced>,
+    /// Whether the job was stopped with a savepoint.
+    pub(crate) is_stopped: bool,
+}
+
+/// Progress of the reports about the transactions of a task.
+#[derive(Clone, Copy, Debug, Default)]
+struct Announced {
+    current: (u64, u64),
+    furthest: (u64, u64),
+}
+
+/// The system that a sink writes to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Target {
+    Receiver,
+    Database,
+    Queue,
+    /// A distributed table: of two writes of a key, that with the later timestamp stays.
+    Table,
+}
+
+/// A tuple that a sink has executed.
+#[derive(Clone, Debug)]
+struct Executed {
+    /// The kind of change, if the tuple has one.
+    kind: Option<RowKind>,
+    /// Fingerprint of its key, if the sink writes rows under keys.
+    key: Option<u64>,
+    row: PublishedRow,
+}
+
+/// An output as a target identifies it after a restart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum StoredId {
+    Message(Root, Child),
+    Row(u64),
+}
+
+#[derive(Clone, Debug)]
+struct SinkRecorder {
+    rows: SinkRows,
+    delivery: Delivery,
+    target: Target,
+    /// Maximum number of changes that are kept.
+    limit: usize,
+    inputs: Vec<InputFields>,
+    executed: BTreeMap<OutputId, Executed>,
+    /// The key and the last field of a tuple, by key, if the sink adds them up.
+    sums: BTreeMap<u64, PublishedRow>,
+    /// Sums from before the savepoint that the run started from.
+    earlier_sums: BTreeMap<u64, i64>,
+    /// By key: the position of its latest change.
+    latest: BTreeMap<u64, usize>,
+    /// Of a queue or database: the fingerprint of each output, its number of visible copies, and
+    /// the number of those that the target has found since its last restart.
+    stored: BTreeMap<StoredId, (u64, u64, u64)>,
+    /// Of a distributed table: the fingerprint of values by that of their encoding, the encoding of
+    /// each write that is under way, and the timestamp of each key.
+    encodings: BTreeMap<u64, u64>,
+    writes: BTreeMap<(u64, i64), u64>,
+    timestamps: BTreeMap<u64, i64>,
+}
+
+impl RowRecorder {
+    /// Creates a recorder of all rows of the sinks that `whole` chooses, and of the first rows of
+    /// the others if `first` is set.
+    pub(crate) fn new(
+        scenario: &Scenario,
+        topology: &Arc<Topology>,
+        first: bool,
+        whole: impl Fn(&str) -> bool,
+    ) -> RowRecorder {
+        let sink = |component: &Component| {
+            let ComponentKind::Sink(delivery) = component.kind else { return None };
+            let target = match delivery {
+                Delivery::Idempotent if scenario.cluster.table_nodes > 0 => Target::Table,
+                _ if scenario.sink.database => Target::Database,
+                _ if scenario.sink.queue.is_some() => Target::Queue,
+                _ => Target::Receiver,
+            };
+            let limit = match whole(&component.name) {
+                true => usize::MAX,
+                false => FIRST_ROWS * usize::from(first),
+            };
+            Some(SinkRecorder::new(topology, component, (delivery, target), limit))
+        };
+        RowRecorder {
+            topology: Arc::clone(topology),
+            sinks: topology.components().iter().map(sink).collect(),
+            staged: BTreeMap::new(),
+            published: BTreeSet::new(),
+            announced: BTreeMap::new(),
+            is_stopped: false,
+        }
+    }
+
+    /// Continues after the changes of the run that took the savepoint.
+    pub(crate) fn inherit(&mut self, earlier: &[SinkRows]) {
+        for sink in self.sinks.iter_mut().flatten().filter(|sink| sink.limit == usize::MAX) {
+            let same = earlier.iter().filter(|rows| rows.sink == sink.rows.sink);
+            let changes: Vec<VisibleChange> = same.flat_map(|rows| rows.changes.clone()).collect();
+            for change in changes {
+                if let Some(key) = change.key.filter(|_| sink.delivery == Delivery::Aggregating) {
+                    let sum = change.row.values.last().and_then(Value::as_int);
+                    sink.earlier_sums.insert(key, sum.filter(|_| change.kind.adds()).unwrap_or(0));
+                }
+                sink.push(change);
+            }
+            sink.rows.inherited = sink.rows.changes.len();
+        }
+    }
+
+    /// The changes so far, by sink in the order of their names.
+    pub(crate) fn rows(&self) -> Vec<SinkRows> {
+        self.sinks.iter().flatten().map(|sink| sink.rows.clone()).collect()
+    }
+
+    /// The changes of one sink so far.
+    pub(crate) fn rows_of(&self, sink: ComponentId) -> Option<&SinkRows> {
+        self.sinks[usize::from(sink.0)].as_ref().map(|sink| &sink.rows)
+    }
+
+    /// The recorder of a task's sink, unless that has all the changes that are wanted.
+    fn sink(&mut self, task: TaskId) -> Option<&mut SinkRecorder> {
+        let component = self.topology.component_of(task).id;
+        self.sinks[usize::from(component.0)].as_mut().filter(|sink| !sink.is_full())
+    }
+
+    /// A sink task executes a batch.
+    pub(crate) fn on_batch(&mut self, data: &Data) {
+        let topology = Arc::clone(&self.topology);
+        let Some(sink) = self.sink(data.to) else { return };
+        let (component, from) = (topology.component_of(data.to), topology.component_of(data.from));
+        for (head, values) in data.batch.iter() {
+            if let Some(input) = component.input(from.id, head.stream) {
+                let id = (fingerprint(values), head.root, head.child);
+                sink.on_tuple(id, input, &component.inputs[input].key, values);
+            }
+        }
+    }
+
+    /// Outputs lie in a transaction.
+    pub(crate) fn on_staged(&mut self, all: &[Observation]) {
+        for one in all {
+            if let Observation::Staged { task, generation, checkpoint, root, child, print } = *one
+                && self.sink(task).is_some()
+            {
+                let outputs = self.staged.entry((task, generation, checkpoint)).or_default();
+                outputs.push((print, root, child));
+            }
+        }
+    }
+
+    pub(crate) fn on_observation(&mut self, at: Instant, observation: &Observation) {
+        match *observation {
+            Observation::PreCommitted { task, generation, checkpoint, records } => {
+                // A receiver that restarts stages them again: the last ones count.
+                if let Some(outputs) = self.staged.get_mut(&(task, generation, checkpoint)) {
+                    outputs.drain(..outputs.len().saturating_sub(records as usize));
+                }
+            }
+            Observation::Published { task, generation, checkpoint, .. } => {
+                let name = (task, generation, checkpoint);
+                if let Some(outputs) = self.staged.remove(&name)
+                    && self.published.insert(name)
+                    && let Some(sink) = self.sink(task)
+                {
+                    outputs.into_iter().for_each(|id| sink.append(at, id));
+                }
+            }
+            Observation::TransactionAborted {
+                task, generation, checkpoint: Some(ends), ..
+            }
+            | Observation::TransactionExpired {
+                task, generation, checkpoint: Some(ends), ..
+            } => {
+                self.staged.remove(&(task, generation, ends));
+            }
+            Observation::Acking(Acking::Committed { task, number, .. }) => {
+                self.announced.entry(task).or_default().current = (number, 0);
+            }
+            Observation::Appended { task, root, child, print, .. } => {
+                if self.announced.get_mut(&task).is_none_or(Announced::advance)
+                    && let Some(sink) = self.sink(task)
+                {
+                    sink.append(at, (print, root, child));
+                }
+            }
+            Observation::Upserted { task, root, child, print, .. } => {
+                if let Some(sink) = self.sink(task).filter(|sink| sink.target != Target::Table) {
+                    sink.write(at, (print, root, child));
+                }
+            }
+            Observation::Aggregated { task, key, value, records } => {
+                self.sink(task).into_iter().for_each(|sink| sink.on_sum(at, key, value, records));
+            }
+            Observation::Table(
+                event
+                @ (TableEvent::Written { table, .. } | TableEvent::Acknowledged { table, .. }),
+            ) => {
+                let sink = self.sink(self.topology.component(table).first_task);
+                sink.into_iter().for_each(|sink| sink.on_table_event(at, event));
+            }
+            // A write can become durable just before a crash: then it is visible after the restart.
+            Observation::ServiceReturned { resource: Resource::Receiver, .. } => {
+                let stored = self.sinks.iter_mut().flatten().flat_map(|of| of.stored.values_mut());
+                stored.for_each(|(.., found)| *found = 0);
+            }
+            Observation::RowKept { task, key, print, .. } => {
+                self.sink(task).into_iter().for_each(|sink| sink.on_row_found(at, key, print));
+            }
+            Observation::Queue(Queueing::Found { task, root, child }) => {
+                let id = StoredId::Message(root, child);
+                self.sink(task).into_iter().for_each(|sink| sink.on_found(at, id));
+            }
+            Observation::Stopped { .. } => self.is_stopped = true,
+            _ => {}
+        }
+    }
+}
+
+impl Announced {
+    /// Counts an output of the current transaction. False if it was reported before.
+    fn advance(&mut self) -> bool {
+        self.current.1 += 1;
+        let is_new = self.current > self.furthest;
+        self.furthest = self.furthest.max(self.current);
+        is_new
+    }
+}
+
+impl SinkRecorder {
+    fn new(
+        topology: &Topology,
+        sink: &Component,
+        (delivery, target): (Delivery, Target),
+        limit: usize,
+    ) -> SinkRecorder {
+        let (mut inputs, mut fields) = (Vec::new(), Vec::<RowField>::new());
+        for input in &sink.inputs {
+            let all = RowField::of(topology, input);
+            let has_changes = RowField::has_changes(topology, input);
+            let shown = match delivery {
+                Delivery::Aggregating => sum_fields(&all, &input.key),
+                _ => all[usize::from(has_changes)..].to_vec(),
+            };
+            for field in shown {
+                if fields.iter().all(|known| known.name != field.name) {
+                    fields.push(field);
+                }
+            }
+            inputs.push((all[..].into(), has_changes.then(|| all[1..].into())));
+        }
+        SinkRecorder {
+            rows: SinkRows {
+                sink: sink.name.to_string(),
+                fields,
+                changes: Vec::new(),
+                inherited: 0,
+            },
+            delivery,
+            target,
+            limit,
+            inputs,
+            executed: BTreeMap::new(),
+            sums: BTreeMap::new(),
+            earlier_sums: BTreeMap::new(),
+            latest: BTreeMap::new(),
+            stored: BTreeMap::new(),
+            encodings: BTreeMap::new(),
+            writes: BTreeMap::new(),
+            timestamps: BTreeMap::new(),
+        }
+    }
+
+    fn is_full(&self) -> bool {
+        self.rows.changes.len() >= self.limit
+    }
+
+    fn on_tuple(&mut self, id: OutputId, input: usize, key: &[u16], values: &[Value]) {
+        let (all, changed) = &self.inputs[input];
+        if self.delivery == Delivery::Aggregating {
+            let values = key_and_last(values, key);
+            self.sums.entry(fingerprint(&values[..key.len()])).or_insert_with(|| PublishedRow {
+                values: values.into(),
+                fields: sum_fields(all, key).into(),
+            });
+            return;
+        }
+        let kind = values.first().and_then(Value::as_str).and_then(RowKind::named);
+        // A field `change` that holds no kind of change is an ordinary field.
+        if kind.is_none() && changed.is_some() && !self.rows.fields.contains(&all[0]) {
+            self.rows.fields.insert(0, all[0].clone());
+        }
+        self.executed.entry(id).or_insert_with(|| {
+            let key = self.delivery.is_keyed().then(|| fingerprint(&pick(values, key)));
+            let (kind, values, fields) = match (kind, changed) {
+                (Some(kind), Some(fields)) => (Some(kind), &values[1..], fields),
+                _ => (None, values, all),
+            };
+            let row = PublishedRow { values: values.into(), fields: Arc::clone(fields) };
+            Executed { kind, key, row }
+        });
+        let (print, root, child) = id;
+        match self.target {
+            Target::Queue => {
+                self.stored.entry(StoredId::Message(root, child)).or_default().0 = print
+            }
+            Target::Database => self.stored.entry(StoredId::Row(print)).or_default().0 = print,
+            Target::Table => {
+                let mut bytes = Vec::new();
+                values.iter().for_each(|value| value.encode(&mut bytes));
+                self.encodings.insert(hash::fingerprint(&bytes), print);
+            }
+            Target::Receiver => {}
+        }
+    }
+
+    /// An output with these values, if the sink has executed one.
+    fn with_values(&self, print: u64) -> Option<OutputId> {
+        let (id, _) = self.executed.range((print, Root(0), Child(0))..).next()?;
+        Some(*id).filter(|id| id.0 == print)
+    }
+
+    /// An output is appended. With changelogs, those of sinks with keys are, too.
+    fn append(&mut self, at: Instant, id @ (print, root, child): OutputId) {
+        let stored = match self.target {
+            Target::Queue => StoredId::Message(root, child),
+            _ => StoredId::Row(print),
+        };
+        if let Some((_, visible, _)) = self.stored.get_mut(&stored) {
+            *visible += 1;
+        }
+        self.write(at, id);
+    }
+
+    /// An output becomes visible, in the place of the row with its key if it has one.
+    fn write(&mut self, at: Instant, id: OutputId) {
+        let Some(Executed { kind, key, row }) = self.executed.get(&id).cloned() else { return };
+        let kind = kind.unwrap_or_else(|| self.kind_of_write(key));
+        self.push(VisibleChange { at, kind, key, row });
+    }
+
+    fn current(&self, key: u64) -> Option<&VisibleChange> {
+        self.latest.get(&key).map(|at| &self.rows.changes[*at])
+    }
+
+    fn kind_of_write(&self, key: Option<u64>) -> RowKind {
+        match key.and_then(|key| self.current(key)) {
+            Some(current) if current.kind.adds() => RowKind::UpdateAfter,
+            _ => RowKind::Insert,
+        }
+    }
+
+    fn push(&mut self, change: VisibleChange) {
+        if !self.is_full() {
+            self.latest.extend(change.key.map(|key| (key, self.rows.changes.len())));
+            self.rows.changes.push(change);
+        }
+    }
+
+    /// The table of an aggregating sink reports the sum of a key, which may be the old one.
+    fn on_sum(&mut self, at: Instant, key: u64, sum: i64, records: u64) {
+        let Some(PublishedRow { values, fields }) = self.sums.get(&key).cloned() else { return };
+        let earlier = self.earlier_sums.get(&key);
+        let mut values = values.to_vec();
+        values.pop();
+        values.push(Value::Int(sum.wrapping_add(earlier.copied().unwrap_or(0))));
+        let new = PublishedRow { values: values.into(), fields };
+        let old = self.current(key).filter(|old| old.kind.adds()).map(|old| old.row.clone());
+        let (kind, row) = match (old, records > 0 || earlier.is_some()) {
+            (Some(old), false) => (RowKind::Delete, old),
+            (Some(old), true) if old != new => (RowKind::UpdateAfter, new),
+            (None, true) => (RowKind::Insert, new),
+            _ => return,
+        };
+        self.push(VisibleChange { at, kind, key: Some(key), row });
+    }
+
+    fn on_table_event(&mut self, at: Instant, event: TableEvent) {
+        match event {
+            TableEvent::Written { key, timestamp, print, .. } => {
+                self.writes.insert((key, timestamp), print);
+            }
+            TableEvent::Acknowledged { key, timestamp, .. } => {
+                let encoding = self.writes.remove(&(key, timestamp));
+                let print = encoding.and_then(|encoding| self.encodings.get(&encoding));
+                if let Some(id) = print.and_then(|print| self.with_values(*print))
+                    && self.timestamps.get(&key).is_none_or(|latest| *latest < timestamp)
+                {
+                    self.timestamps.insert(key, timestamp);
+                    self.write(at, id);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// A receiver that has restarted reports a row of its tables.
+    fn on_row_found(&mut self, at: Instant, key: u64, print: u64) {
+        if self.delivery != Delivery::Idempotent {
+            return self.on_found(at, StoredId::Row(print));
+        }
+        let Some(id) = self.with_values(print) else { return };
+        let Executed { kind, row, .. } = &self.executed[&id];
+        let is_same = |old: &VisibleChange| old.row == *row && kind.is_none_or(|of| of == old.kind);
+        if !self.current(key).is_some_and(is_same) {
+            self.write(at, id);
+        }
+    }
+
+    /// A queue or database that has restarted reports one copy of an output.
+    fn on_found(&mut self, at: Instant, stored: StoredId) {
+        let Some((print, visible, found)) = self.stored.get_mut(&stored) else { return };
+        *found += 1;
+        if found > visible {
+            *visible += 1;
+            let print = *print;
+            self.with_values(print).into_iter().for_each(|id| self.write(at, id));
+        }
+    }
+}
+
+/// The row of an aggregating sink: the key of a tuple, and its last field.
+fn key_and_last<T: Clone>(all: &[T], key: &[u16]) -> Vec<T> {
+    pick(all, key).into_iter().chain(all.last().cloned()).collect()
+}
+
+fn sum_fields(all: &[RowField], key: &[u16]) -> Vec<RowField> {
+    RowField::named(key_and_last(all, key).into_iter().map(|field| (field.name, field.sql_type)))
+}
+
+fn pick<T: Clone>(all: &[T], positions: &[u16]) -> Vec<T> {
+    positions.iter().map(|at| all[usize::from(*at)].clone()).collect()
+}

@@ -1,0 +1,53 @@
+//! Compares the metrics of a run with the thresholds of its scenario.
+
+use stormglass_format::scenario::{Amount, Metric, Threshold};
+
+use super::{Quantiles, RunOutcome, Verdict};
+use crate::checkers::finding::{Finding, Subject, Violation};
+
+impl RunOutcome {
+    /// Makes the verdict "broken" if the run misses a threshold: with one violation for each.
+    pub(crate) fn compare(&mut self, thresholds: &[Threshold]) {
+        let missed = thresholds.iter().filter_map(|threshold| {
+            let threshold = *threshold;
+            let finding = match (threshold.metric, self.recovery_time.unknown()) {
+                (Metric::RecoveryTimeMax, Some(why)) => {
+                    Finding::ThresholdUnknown { threshold, why }
+                }
+                (metric, _) => {
+                    let found = self.metric(metric).filter(|found| !threshold.is_met(*found))?;
+                    Finding::ThresholdMissed { threshold, found }
+                }
+            };
+            Some(Violation {
+                subject: Subject::Metric(threshold.metric),
+                finding,
+                at: self.ended,
+                events: Vec::new(),
+            })
+        });
+        let violations: Vec<Violation> = missed.collect();
+        if !violations.is_empty() {
+            self.verdict = Verdict::Broken { violations };
+        }
+    }
+
+    /// The value of a metric; none without a sample, like the recovery time without faults.
+    pub fn metric(&self, metric: Metric) -> Option<Amount> {
+        let (latency, checkpoint) = (&self.flow.latency, &self.checkpoints.duration);
+        let time = |of: &Quantiles, value| (of.count > 0).then_some(Amount::Time(value));
+        match metric {
+            Metric::LatencyP50 => time(latency, latency.p50),
+            Metric::LatencyP95 => time(latency, latency.p95),
+            Metric::LatencyP99 => time(latency, latency.p99),
+            Metric::LatencyMax => time(latency, latency.max),
+            Metric::CheckpointP50 => time(checkpoint, checkpoint.p50),
+            Metric::CheckpointP95 => time(checkpoint, checkpoint.p95),
+            Metric::CheckpointP99 => time(checkpoint, checkpoint.p99),
+            Metric::CheckpointMax => time(checkpoint, checkpoint.max),
+            Metric::RecoveryTimeMax => self.recovery_time.known().map(Amount::Time),
+            Metric::LagMax => Some(Amount::Records(self.flow.max_lag)),
+            Metric::Throughput => Some(Amount::Rate(self.flow.records_per_second_milli)),
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! Limits on the events and the memory of a run.
+//!
+//! Both are counted by the simulation, not read from the operating system, so a run ends at the
+//! same event on every machine. Memory is an estimate: the state of all tasks, plus all that was
+//! emitted or added to state since the last checkpoint, commit or restart. Channels, open
+//! transactions and checkers may hold that much.
+
+use stormglass_engine::model::ids::{Generation, TaskId};
+use stormglass_engine::node::Node;
+use stormglass_format::input;
+use stormglass_sim::node::Work;
+use stormglass_sim::time::Instant;
+
+use super::{Run, Setup, time_of};
+use crate::metrics::SAMPLE;
+use crate::outcome::Why;
+use crate::run::placement::Places;
+
+/// Default limits of a run without input.
+const BASE: Work = Work { events: 10_000_000, bytes: 1_000_000_000 };
+/// Additional allowance for each input record.
+const PER_RECORD: Work = Work { events: 1_000, bytes: 8_000 };
+/// Additional allowance for each byte of the input.
+const PER_BYTE: Work = Work { events: 4, bytes: 64 };
+/// Additional events for each machine and task in each planned second: heartbeats, checkpoints.
+const IDLE_EVENTS: u64 = 100;
+/// Maximum of those events in all.
+const MAX_IDLE_EVENTS: u64 = 200_000_000;
+/// Copies of the state: in the task, in the oracle, and in snapshots.
+const STATE_COPIES: u64 = 3;
+
+/// The limits of a run, and its use of memory.
+#[derive(Clone, Debug)]
+pub(super) struct Limits {
+    max: Work,
+    /// Completed checkpoints plus committed offsets, and the generation, at the last sample.
+    epoch: (u64, Generation),
+    /// Charged bytes when `epoch` last changed.
+    released: u64,
+    /// Bytes of state at the last measurement.
+    state: u64,
+    /// Charged bytes at that measurement.
+    measured: u64,
+}
+
+impl Limits {
+    /// The limits that the scenario states, or else those that follow from its input.
+    pub(super) fn new(setup: &Setup) -> Limits {
+        let (stated, default) = (setup.scenario.limits, allowance(setup));
+        let max = Work {
+            events: stated.events.unwrap_or(BASE.events + default.events),
+            bytes: stated.memory.map_or(BASE.bytes + default.bytes, |size| size.0),
+        };
+        Limits { max, epoch: (0, Generation(0)), released: 0, state: 0, measured: 0 }
+    }
+
+    /// The maximum of the world's work until the next sample. Each sample counts as an event.
+    pub(super) fn of_world(&self, now: Instant) -> Work {
+        Work {
+            events: self.max.events.saturating_sub(now.nanos() / SAMPLE.as_nanos()),
+            bytes: self.released.saturating_add(self.max.bytes).saturating_sub(self.state),
+        }
+    }
+}
+
+/// The work that input, cluster and planned duration justify, submitted topologies included.
+fn allowance(setup: &Setup) -> Work {
+    let Setup { scenario, topology, log, plan, submitted, .. } = setup;
+    let records = log.partitions.iter().flat_map(|partition| partition.records());
+    let bytes: u64 = records.map(|record| record.text.len() as u64).sum();
+    let last_fault = plan.faults.iter().filter_map(time_of).max().unwrap_or(Instant::ZERO);
+    let busy = input::duration(log).as_nanos().max(last_fault.nanos());
+    let seconds = busy / 1_000_000_000 + scenario.lull().as_nanos() / 500_000_000;
+    let size = Places::new(scenario).machines().len() as u64 + u64::from(topology.tasks());
+    let idle = seconds.saturating_mul(size * IDLE_EVENTS).min(MAX_IDLE_EVENTS);
+    let own = Work {
+        events: log.len() * PER_RECORD.events + bytes * PER_BYTE.events + idle,
+        bytes: log.len() * PER_RECORD.bytes + bytes * PER_BYTE.bytes,
+    };
+    submitted.iter().map(|other| allowance(&other.setup)).fold(own, |sum, other| Work {
+        events: sum.events + other.events,
+        bytes: sum.bytes + other.bytes,
+    })
+}
+
+impl Run {
+    /// Updates the estimate of memory, and the limits of the world with it.
+    pub(super) fn sample_limits(&mut self, now: Instant) {
+        let Some(limits) = &mut self.limits else { return };
+        let (observer, charged) = (self.world.watcher(), self.world.work().bytes);
+        let commits = observer.metrics.completed() + observer.metrics.committed_offsets();
+        let epoch = (commits, observer.protocols.generations.generation);
+        if epoch != limits.epoch {
+            (limits.epoch, limits.released) = (epoch, charged);
+            // A measurement reads all state. Small runs never make one, and large ones few.
+            if charged - limits.measured > limits.max.bytes / 8 {
+                let processes = self.world.nodes().filter_map(|node| self.world.process(node));
+                let bytes = processes.map(|process| match process {
+                    Node::Worker(worker) => worker.state_footprint(),
+                    _ => 0,
+                });
+                (limits.state, limits.measured) = (STATE_COPIES * bytes.sum::<u64>(), charged);
+            }
+        }
+        let limit = limits.of_world(now);
+        self.world.limit_work(limit);
+    }
+
+    /// The limit that has ended the run, if one has.
+    pub(super) fn exceeded_limit(&self) -> Option<Why> {
+        let (exceeded, max) = (self.world.exceeded()?, self.limits.as_ref()?.max);
+        // Tasks of submitted topologies have the same numbers.
+        let part = exceeded.part.filter(|_| self.submitted.is_empty());
+        let task = part.and_then(|part| u16::try_from(part).ok()).map(TaskId);
+        Some(match exceeded.bytes {
+            true => Why::MemoryLimit { limit: max.bytes, task },
+            false => Why::EventLimit { limit: max.events, task },
+        })
+    }
+}

@@ -1,0 +1,227 @@
+//! From the scenario's settings to the engine's: one place that knows both.
+
+use std::sync::Arc;
+
+use stormglass_embedded::store::Redb;
+use stormglass_engine::api::topology::Topology;
+use stormglass_engine::api::value::Value;
+use stormglass_engine::clients::operator::ClientStep;
+use stormglass_engine::clients::query::Queries;
+use stormglass_engine::cluster::{
+    Cluster, ControlSettings, LoadSettings, RaftSettings, ReplacementSettings, StateSettings,
+    TableCluster,
+};
+use stormglass_engine::coordinator::detector;
+use stormglass_engine::message::Asked;
+use stormglass_engine::model::checkpoint::{Barriers, CheckpointKind};
+use stormglass_engine::model::command::Command;
+use stormglass_engine::model::input_files::{InputFiles, InputMedium};
+use stormglass_engine::model::log::InputLog;
+use stormglass_engine::raft::{self, ClockBound, ReplicaId};
+use stormglass_engine::state::Key;
+use stormglass_engine::state::backend::Backend;
+use stormglass_format::plan::{Plan, PlannedOperation};
+use stormglass_format::scenario::{
+    Alignment, DetectorKind, Guarantee, KeyedStateSettings, Medium, Operation, RecoveryMechanism,
+    Role, Scenario, StateBackend,
+};
+use stormglass_format::{input, scenario};
+use stormglass_sim::node::NodeId;
+use stormglass_sim::sorted::SortedSet;
+use stormglass_sim::time::Instant;
+
+use super::Places;
+
+/// Intervals that the phi-accrual detector remembers of each process.
+const PHI_WINDOW: u16 = 100;
+
+/// The engine's setting for it.
+pub(super) fn cluster(
+    places: &Places,
+    scenario: &Scenario,
+    topology: &Arc<Topology>,
+    log: &InputLog,
+) -> Cluster {
+    let joining = scenario.joining();
+    let supervisors = (1..).zip(places.all(Role::Supervisor));
+    let first = supervisors.filter(|(number, _)| !joining.contains(number));
+    Cluster {
+        topology: Arc::clone(topology),
+        partitions: log.partitions.len() as u16,
+        medium: medium(scenario, log),
+        coordinators: places.all(Role::Coordinator),
+        brokers: places.all(Role::Broker),
+        stores: places.all(Role::Store),
+        receiver: places.single(Role::Receiver),
+        publishes: scenario.sink.queue.is_some(),
+        database: scenario.sink.database,
+        table: table(places, scenario),
+        supervisors: first.map(|(_, node)| node).collect(),
+        slots: places.slots,
+        raft: raft(&scenario.raft),
+        control: control(&scenario.cluster),
+        origin: None,
+        checkpoint: scenario.checkpoint,
+        state: state(&scenario.state),
+        barriers: barriers(&scenario.barriers),
+        store: scenario.store,
+        flow: scenario.flow,
+        wire: scenario.wire,
+        // Nobody listens.
+        wire_key: [0x5a; 32],
+        recovery: RecoveryMechanism::engine(scenario),
+        restart: scenario.restart_strategy,
+        directory: places.directory().into(),
+    }
+}
+
+fn table(places: &Places, scenario: &Scenario) -> Option<TableCluster> {
+    let zone = |machine| places.stands(machine).map_or(0, |(_, zone)| zone);
+    let nodes: Vec<_> = places.each(Role::Table).map(|of| (of, zone(of.machine))).collect();
+    let workers = places.machines_of(Role::Supervisor).into_iter().map(|of| (of, zone(of)));
+    let workers = workers.collect();
+    (!nodes.is_empty()).then_some(TableCluster { nodes, workers, settings: scenario.table })
+}
+
+fn medium(scenario: &Scenario, log: &InputLog) -> InputMedium {
+    let files =
+        || InputFiles::new(log.clone(), scenario.cluster.stores, scenario.store.replication);
+    match scenario.input.medium {
+        Medium::Topic | Medium::Database => InputMedium::Topic,
+        Medium::Spout => InputMedium::Spout(log.clone()),
+        Medium::LocalFiles => InputMedium::LocalFiles(files()),
+        Medium::StoredFiles => InputMedium::StoredFiles(files()),
+        Medium::Queue => InputMedium::Queue,
+        Medium::GrowingFiles => InputMedium::GrowingFiles,
+    }
+}
+
+fn state(state: &KeyedStateSettings) -> StateSettings {
+    let backend = match state.backend {
+        StateBackend::Memory => Backend::Memory,
+        StateBackend::File => Backend::File,
+        StateBackend::Log => Backend::Log,
+        StateBackend::Embedded => Backend::Embedded(Arc::new(Redb)),
+        StateBackend::Remote => Backend::Remote,
+    };
+    let KeyedStateSettings { incremental, cache, in_flight, .. } = *state;
+    StateSettings { backend, incremental, cache, in_flight }
+}
+
+const fn barriers(barriers: &scenario::BarrierSettings) -> Barriers {
+    match (barriers.mode, barriers.alignment) {
+        (Guarantee::AtLeastOnce | Guarantee::AtMostOnce, _) => Barriers::Tracked,
+        (Guarantee::ExactlyOnce, Alignment::Aligned) => Barriers::Aligned,
+        (Guarantee::ExactlyOnce, Alignment::Unaligned) => {
+            Barriers::Unaligned { timeout: barriers.aligned_timeout }
+        }
+    }
+}
+
+fn raft(raft: &scenario::ConsensusSettings) -> RaftSettings {
+    let bound = ClockBound { drift_ppm: raft.drift_bound.0 };
+    RaftSettings {
+        protocol: raft::ReplicaSettings {
+            election_timeout: (raft.election_timeout.min, raft.election_timeout.max),
+            heartbeat: raft.heartbeat,
+            append_bytes: raft.append.0 as u32,
+            inflight_bytes: raft.inflight.0 as u32,
+            chunk_bytes: raft.chunk.0 as u32,
+            lease: raft.lease.then_some(bound),
+        },
+        snapshot_after: raft.snapshot_after,
+    }
+}
+
+fn control(cluster: &scenario::ClusterSettings) -> ControlSettings {
+    let beat = cluster.heartbeat_interval;
+    ControlSettings {
+        heartbeat_interval: beat,
+        detector: match cluster.detector {
+            DetectorKind::Fixed => detector::Detector::Fixed { timeout: cluster.heartbeat_timeout },
+            DetectorKind::Phi => detector::Detector::Phi {
+                threshold_milli: (cluster.phi_threshold * 1e3 + 0.5) as u32,
+                window: PHI_WINDOW,
+                min_deviation: beat.scale(1, 10),
+                acceptable_pause: beat,
+                first: beat,
+            },
+        },
+        monitor_interval: cluster.monitor_interval,
+        restart_delay: cluster.restart_delay,
+        worker_start_timeout: cluster.worker_start_timeout,
+        deploy_timeout: cluster.deploy_timeout,
+        replacement: ReplacementSettings {
+            spares: cluster.spares,
+            failed_calls: cluster.heartbeat_failures,
+            deploy: cluster.deploy_time,
+            load: cluster.load_time,
+            tasks_stay: !cluster.spread_tasks,
+            restored: cluster.restore_bandwidth.map(|bandwidth| bandwidth.0),
+        },
+        scheduler: cluster.scheduler,
+        load: LoadSettings::DEFAULT,
+    }
+}
+
+/// When a supervisor joins first.
+pub(super) fn joins_at(plan: &Plan, supervisor: u32) -> Option<Instant> {
+    let joins = |planned: &&PlannedOperation| {
+        matches!(planned.operation, Operation::Join { .. })
+            && planned.operation.supervisor() == Some(supervisor)
+    };
+    plan.operations.iter().filter(joins).map(|planned| planned.at).min()
+}
+
+/// The most keys that query clients ask for unless a scenario names them.
+const QUERY_KEYS: usize = 200;
+
+/// What query clients ask for: the keys that the scenario names, or the first words of the input.
+pub(super) fn queries(scenario: &Scenario, topology: &Topology, log: &InputLog) -> Queries {
+    let queries = scenario.queries.as_ref().expect("query clients are there to query");
+    let key = |text: &str| Vec::from([Value::from(text)]);
+    let mut keys: Vec<Key> = queries.keys.iter().map(|text| key(text)).collect();
+    if keys.is_empty() {
+        let records = log.partitions.iter().flat_map(|partition| partition.records());
+        let texts: SortedSet<&str> =
+            records.take(1_000).map(|record| record.text.as_str()).collect();
+        keys.extend(texts.into_iter().take(QUERY_KEYS).map(key));
+    }
+    let component = topology.find(&queries.component).expect("it was checked").id;
+    let until = Instant::ZERO + input::duration(log);
+    Queries { component, keys: keys.into(), pause: queries.pause, until }
+}
+
+/// What the operator asks, in order.
+pub(super) fn script(places: &Places, topology: &Topology, plan: &Plan) -> Arc<[ClientStep]> {
+    let steps = plan.operations.iter().map(|planned| {
+        let supervisor = || -> NodeId {
+            let number = planned.operation.supervisor().expect("a scenario names it by number");
+            places.node(Role::Supervisor, number).expect("a scenario names one of its own")
+        };
+        let asked = match &planned.operation {
+            Operation::Rebalance { workers, executors } => {
+                let executors = executors.iter().filter_map(|(component, executors)| {
+                    Some((topology.find(component)?.id, *executors))
+                });
+                let executors = executors.collect();
+                Asked::Command(Command::Rebalance { workers: *workers, executors })
+            }
+            Operation::Leave { .. } => Asked::Command(Command::Leave { supervisor: supervisor() }),
+            Operation::Join { .. } => Asked::Command(Command::Join { supervisor: supervisor() }),
+            Operation::Transfer {} => Asked::Transfer,
+            Operation::Deactivate {} => Asked::Command(Command::Activate { active: false }),
+            Operation::Activate {} => Asked::Command(Command::Activate { active: true }),
+            Operation::Kill {} => Asked::Command(Command::Kill),
+            Operation::Savepoint {} => Asked::Savepoint(CheckpointKind::Savepoint),
+            Operation::StopWithSavepoint {} => Asked::Savepoint(CheckpointKind::StopWithSavepoint),
+            Operation::Coordinators { voters, learners } => {
+                let id = |number: &u16| ReplicaId(number - 1);
+                let voters = voters.iter().map(id).collect();
+                Asked::Membership { voters, learners: learners.iter().map(id).collect() }
+            }
+        };
+        ClientStep { at: planned.at, asked, patience: planned.patience }
+    });
+    steps.collect()
+}

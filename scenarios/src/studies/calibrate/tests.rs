@@ -1,0 +1,90 @@
+//! A simulated cluster is measured, and found again.
+
+use stormglass_format::catalog;
+
+use super::*;
+
+const TABLE: &str = "\
+interval_ms,ckpt_age_ms,caught_up_ms,rate,svc_per_subtask,spare,input.partitions,weather
+2000,500,3100,400,500,1,2,fair
+";
+
+fn scenario() -> Scenario {
+    let settings = [
+        "guarantee=at-least-once",
+        "topology.parallelism={words=2,count=2,publish=2}",
+        "topology.sinks={publish=\"plain\"}",
+        "topology.cpu={count=\"1ms\"}",
+        "input={partitions=2,rate=\"400/s\",words={count=1000,vocabulary=100,skew=0.0}}",
+        "cluster={profile=\"flink\",workers=3,spares=1,heartbeat-interval=\"1s\"}",
+        "checkpoint.interval=2s",
+        "fault=[{at=\"50%\",crash={who=\"worker-of:count\"}}]",
+    ];
+    catalog::load("word-count", &settings).unwrap()
+}
+
+#[test]
+fn columns_become_settings() {
+    let measured = MeasuredFailures::parse(TABLE, "mine.csv", &scenario()).unwrap();
+    let failure = MeasuredFailure {
+        line: 2,
+        age: Span::millis(500),
+        recovery: Span::millis(3_100),
+        settings: [
+            "checkpoint.interval=2s",
+            "input.rate=400/s",
+            "topology.cpu.count=2ms",
+            "cluster.spares=1",
+            "cluster.workers=3",
+            "input.partitions=2",
+        ]
+        .map(String::from)
+        .to_vec(),
+    };
+    assert_eq!(measured.failures, [failure]);
+    assert_eq!(measured.unused, ["weather"]);
+}
+
+#[test]
+fn mistakes_name_line_and_column() {
+    let says = |table: &str| {
+        MeasuredFailures::parse(table, "mine.csv", &scenario()).unwrap_err().to_string()
+    };
+    assert!(says("interval_ms,ckpt_age_ms\n").contains("no column `caught_up_ms`"));
+    assert!(says("ckpt_age_ms,caught_up_ms\n1\n").contains("line 2 has 1 values"));
+    assert!(says("ckpt_age_ms,caught_up_ms\n1,soon\n").contains("`caught_up_ms` is `soon`"));
+    assert!(says("ckpt_age_ms,caught_up_ms\n").contains("no failure"));
+}
+
+#[test]
+fn costs_of_a_cluster_are_found_by_its_failures() {
+    let scenario = scenario();
+    let calibration = Calibration {
+        scenario: &scenario,
+        registry: &Registry::default(),
+        loader: &catalog::file,
+        jobs: 1,
+    };
+    let failure = |age, recovery| MeasuredFailure {
+        line: 2,
+        age: Span::millis(age),
+        recovery,
+        settings: Vec::new(),
+    };
+    let unknown: Vec<_> = [200, 900, 1_600].map(|age| failure(age, Span::secs(5))).to_vec();
+    // A cluster that needs 2 s to deploy.
+    let truth = calibration.times(&unknown, (Span::secs(2), Span::ZERO), &mut || ()).unwrap();
+    let known = unknown.iter().zip(&truth);
+    let known = known.map(|(of, time)| MeasuredFailure { recovery: *time, ..of.clone() });
+    let measured = MeasuredFailures { failures: known.collect(), unused: Vec::new() };
+    let mut costs = calibration.repeat(&measured, 3, &mut || ()).unwrap();
+    assert!(costs.differs());
+    assert!(costs.failures.iter().all(|of| ratio(of.before, &of.measured) < 0.9));
+    let mut runs = 0;
+    calibration.fit(&mut costs, &mut || runs += 1).unwrap();
+    assert_eq!(runs, Calibration::runs(3, 3));
+    let total = (costs.deploy_time + costs.load_time).as_secs_f64();
+    assert!((1.8..2.2).contains(&total), "{total}");
+    assert!(costs.error() < 0.05, "{}", costs.error());
+    assert!(!costs.differs());
+}
